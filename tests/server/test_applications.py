@@ -344,13 +344,13 @@ def test_a_commit_that_no_rule_could_see_is_inconclusive(splitbrain):
 
 # As on a busy machine, each new thread gets ahead of the scheduler that has started it.
 SLOW_SCHEDULER = """
-from splitbrain.app.scheduler import Real
-def start_slowly(*arguments, start=Real.start_thread):
+from splitbrain.app.state import REAL
+def start_slowly(*arguments, start=REAL.start_thread):
     start(*arguments)
-    pause = Real.allocate_lock()
+    pause = REAL.allocate_lock()
     pause.acquire()
     pause.acquire(timeout=0.05)
-Real.start_thread = start_slowly
+REAL.start_thread = start_slowly
 """
 
 

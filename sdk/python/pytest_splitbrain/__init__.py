@@ -13,6 +13,7 @@ It is not part of the package `splitbrain`, because a project's own copy of the 
 from __future__ import annotations
 
 import argparse
+import functools
 import os
 import shlex
 import site
@@ -24,10 +25,11 @@ from typing import Any
 
 import pytest
 
-from . import messages, outcomes, racing
-from .command import Result, Simulator, find_executable, terminal
+from . import internals, messages, outcomes, racing
 from .outcomes import Inconclusive, Nondeterminism, SetupError, SplitbrainWarning, Violation
 from .racing import Race
+from .sdk import command, search
+from .simulator import Simulator
 
 __all__ = [
     "Inconclusive",
@@ -83,7 +85,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--splitbrain-budget",
         type=_natural,
         metavar="RUNS",
-        help=f"spend at most this many runs on each `race`; defaults to {racing.BUDGET_DEFAULT}",
+        help=f"spend at most this many runs on each `race`; defaults to {search.BUDGET_DEFAULT}",
     )
     group.addoption(
         "--splitbrain-schedule", metavar="ID", help="run only this schedule of a test's `race`"
@@ -133,7 +135,7 @@ def pytest_runtest_makereport(
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """A test with `race` runs only inside the simulation, and so do all its fixtures."""
     if racing.is_racing(item) and not item.config.pluginmanager.has_plugin(racing.RUNNER):
-        vars(item).update(setup=lambda: None, runtest=racing.Search(item).run)
+        internals.replace_test(item, functools.partial(racing.run, item))
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
@@ -154,11 +156,10 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
 def race(request: pytest.FixtureRequest) -> Race:
     """Runs functions in each order that matters, and fails the test if a result differs from
     those that they give one at a time: `race(buy, cancel)`."""
-    runner: Any = request.config.pluginmanager.get_plugin(racing.RUNNER)
-    if runner is None:
+    runner = request.config.pluginmanager.get_plugin(racing.RUNNER)
+    if not isinstance(runner, racing.Runner):
         raise SetupError("`race` must be a parameter of the test or of a fixture", pytrace=False)
-    fixture: Race = runner.fixture(request)
-    return fixture
+    return runner.fixture(request)
 
 
 @pytest.fixture
@@ -172,9 +173,9 @@ class Sweep:
     """The type of the fixture `sweep`."""
 
     def __init__(self, request: pytest.FixtureRequest, scratch: Path) -> None:
-        executable = find_executable()
+        executable = command.find_executable()
         if executable is None:
-            raise SetupError("splitbrain is not on the PATH: install its wheel", pytrace=False)
+            raise SetupError(command.MISSING, pytrace=False)
         self._config = config = request.config
         file = os.path.relpath(request.path, config.invocation_params.dir)
         self._test = f"{file}::{request.node.nodeid.partition('::')[2]}"
@@ -222,14 +223,14 @@ class Sweep:
         example = messages.example(result)
         if example is None:
             sections += [messages.errors(result), self._repeat(arguments)]
-            return outcomes.failure(result, messages.join(*sections))
+            return outcomes.failure(result.failure_kind(), command.join(*sections))
         arguments = ["run", example.scenario, "--seed", example.seed, *flags, *example.variation]
         rerun = self._simulator.execute(arguments, scratch=self._scratch)
         # The test has no option that selects one value of `--vary`.
         repeat = self._repeat(arguments, None if example.variation else example.seed)
         errors = dict.fromkeys(map(messages.errors, [result, rerun]))
         sections += [*messages.stories(rerun), *errors, repeat]
-        return outcomes.failure(result, messages.join(*sections))
+        return outcomes.failure(result.failure_kind(), command.join(*sections))
 
     def _run(self, scenario: str, seed: str, flags: list[str]) -> BaseException | None:
         """Returns the failure, if any."""
@@ -244,18 +245,18 @@ class Sweep:
         summary = messages.run_summary(result, scenario, seed)
         repeat = self._repeat(arguments, seed)
         sections = [summary, *messages.stories(result), messages.errors(result), repeat]
-        return outcomes.failure(result, messages.join(*sections))
+        return outcomes.failure(result.failure_kind(), command.join(*sections))
 
-    def _debug(self, arguments: list[str]) -> Result:
-        with terminal(self._config):
+    def _debug(self, arguments: list[str]) -> command.Result:
+        with internals.terminal(self._config):
             print(flush=True)  # Ends pytest's line of progress.
             return self._simulator.execute(arguments, scratch=self._scratch, debug=True)
 
     def _repeat(self, arguments: list[str], seed: str | None = None) -> str:
         lines = [f"repeat  {self._simulator.shell_command(arguments)}"]
         if seed is not None:
-            command = shlex.join(["pytest", self._test, f"--splitbrain-seed={seed}"])
-            lines.append(f"or      {command}")
+            test = shlex.join(["pytest", self._test, f"--splitbrain-seed={seed}"])
+            lines.append(f"or      {test}")
             lines.append("        add --splitbrain-debug to stop at breakpoint()")
         return "\n".join(lines)
 
@@ -264,7 +265,7 @@ def _words(arguments: Sequence[Argument]) -> list[str]:
     return [os.fspath(word) if isinstance(word, os.PathLike) else str(word) for word in arguments]
 
 
-def _warn(result: Result) -> None:
+def _warn(result: command.Result) -> None:
     for text in messages.warnings(result):
         # The level of the test that called the fixture.
         warnings.warn(text, SplitbrainWarning, stacklevel=4)

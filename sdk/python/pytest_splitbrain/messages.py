@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 from dataclasses import dataclass
 
-from .command import Report, Result
+from .sdk import command, reports
 
 #: The meanings of the exit codes, for a command that did not pass.
 OUTCOMES = {
@@ -32,11 +32,7 @@ class Example:
     variation: list[str]
 
 
-def join(*sections: str) -> str:
-    return "\n\n".join(section for section in sections if section)
-
-
-def sweep_summary(result: Result) -> list[str]:
+def sweep_summary(result: command.Result) -> list[str]:
     """Returns a section for each scenario that did not pass."""
     sections = []
     for report in _unmet(result):
@@ -51,20 +47,20 @@ def sweep_summary(result: Result) -> list[str]:
             ]
         if len(failures) > FAILURES_MAX:
             lines.append(f"  and {len(failures) - FAILURES_MAX} more")
-        lines += [f"  {gap}" for gap in _gaps(report, "inconclusive")]
+        lines += [f"  {gap}" for gap in _gaps(report["gaps"], "inconclusive")]
         sections.append("\n".join(lines))
     return sections or [f"splitbrain sweep: {_outcome(result)}"]
 
 
-def run_summary(result: Result, scenario: str, seed: str) -> str:
+def run_summary(result: command.Result, scenario: str, seed: str) -> str:
     lines = [f"{scenario}, seed {seed}: {_outcome(result)}"]
-    for report in result.reports:
+    for report in result.runs:
         lines.append(f"  expected: {report['expected']}; result: {report['verdict']}")
-        lines += [f"  {gap}" for gap in _gaps(report, "inconclusive")]
+        lines += [f"  {gap}" for gap in _gaps(report["gaps"], "inconclusive")]
     return "\n".join(lines)
 
 
-def example(result: Result) -> Example | None:
+def example(result: command.Result) -> Example | None:
     """Returns the smallest seed that failed unexpectedly, or else was inconclusive."""
     unmet = _unmet(result)
     failed = [(it, failure["smallest_seed"]) for it in unmet for failure in _unexpected(it)]
@@ -80,39 +76,34 @@ def example(result: Result) -> Example | None:
     return Example(report["head"]["scenario"], seed, _variation(report))
 
 
-def stories(result: Result) -> list[str]:
+def stories(result: command.Result) -> list[str]:
     """Returns each violation of a run, with its story or else the events that its witness cites."""
     return [
-        _story(report["seed"], check)
-        for report in result.reports
+        _story(report["seed"], check["name"], check["witness"])
+        for report in result.runs
         for check in report["checks"]
         if check["witness"] is not None
     ]
 
 
-def errors(result: Result) -> str:
+def errors(result: command.Result) -> str:
     """Returns the diagnostics and the error output, unless that repeats the story of a panic."""
-    checks = [check for report in result.reports for check in report.get("checks", [])]
+    checks = [check for report in result.runs for check in report["checks"]]
     if any(check["name"] == "panic" and check["witness"] for check in checks):
         return ""
-    return join(*map(_mistake, result.mistakes), result.stderr)
+    return command.join(*map(_mistake, result.mistakes), result.stderr)
 
 
-def warnings(result: Result) -> list[str]:
-    gaps = [
-        f"{report.get('head', report)['scenario']}: {gap}"
-        for report in result.reports
-        for gap in _gaps(report, "warning")
-    ]
-    # The program's own warnings belong to no scenario, so they are not in the JSON.
-    lines = [line for line in result.stderr.splitlines() if line.startswith("warning: ")]
-    return gaps + [line.removeprefix("warning: ") for line in lines]
+def warnings(result: command.Result) -> list[str]:
+    gaps = [(report["head"]["scenario"], report["gaps"]) for report in result.sweeps]
+    gaps += [(report["scenario"], report["gaps"]) for report in result.runs]
+    of_scenarios = [f"{name}: {gap}" for name, found in gaps for gap in _gaps(found, "warning")]
+    return of_scenarios + result.messages("warning")
 
 
-def _story(seed: str, check: Report) -> str:
-    witness = check["witness"]
-    verb = "ends in a" if check["name"] == "panic" else "violates"
-    lines = [f"seed {seed} {verb} {check['name']}: {witness['sentence']}"]
+def _story(seed: str, name: str, witness: reports.Witness) -> str:
+    verb = "ends in a" if name == "panic" else "violates"
+    lines = [f"seed {seed} {verb} {name}: {witness['sentence']}"]
     lines += [f"  {step}" for step in witness.get("story", [])]
     for citation in [] if witness.get("story") else witness["citations"]:
         event = " ".join(filter(None, [citation["node"], citation["says"]]))
@@ -120,31 +111,31 @@ def _story(seed: str, check: Report) -> str:
     return "\n".join(lines)
 
 
-def _mistake(mistake: Report) -> str:
+def _mistake(mistake: reports.Mistake) -> str:
     head = "{file}:{line}:{column}: {severity}[{code}]: {message}".format_map(mistake)
     return "\n".join([head, *(textwrap.indent(text, "  ") for text in mistake["help"])])
 
 
-def _outcome(result: Result) -> str:
+def _outcome(result: command.Result) -> str:
     return f"{OUTCOMES.get(result.code, 'ended abnormally')} (exit code {result.code})"
 
 
-def _unmet(result: Result) -> list[Report]:
-    return [report for report in result.reports if report["verdict"] != "as_expected"]
+def _unmet(result: command.Result) -> list[reports.Sweep]:
+    return [report for report in result.sweeps if report["verdict"] != "as_expected"]
 
 
-def _unexpected(report: Report) -> list[Report]:
+def _unexpected(report: reports.Sweep) -> list[reports.Failure]:
     return [it for it in report["failures"] if not it["expected"] and not it["quarantined_until"]]
 
 
-def _variation(report: Report) -> list[str]:
+def _variation(report: reports.Sweep) -> list[str]:
     return [f"--set={path}={value}" for path, value in report["head"]["variation"]]
 
 
-def _gaps(report: Report, severity: str) -> list[str]:
-    return [_gap(gap) for gap in report["gaps"] if gap["severity"] == severity]
+def _gaps(gaps: list[reports.Gap], severity: str) -> list[str]:
+    return [_gap(gap) for gap in gaps if gap["severity"] == severity]
 
 
-def _gap(gap: Report) -> str:
+def _gap(gap: reports.Gap) -> str:
     subject = f"{gap['property']}: " if gap["kind"] == "property" and gap["property"] else ""
     return subject + "; ".join([gap["message"], *gap["help"]])

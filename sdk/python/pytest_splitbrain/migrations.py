@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from . import internals
+
 #: With fewer, a second import of the project costs more than the cache saves.
 _MIGRATIONS_MIN = 30
 #: The beginnings of the options that only select tests or shape the output.
@@ -21,7 +23,7 @@ _IRRELEVANT_OPTIONS = (
 
 def has_django(item: pytest.Item) -> bool:
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
-    has_plugin = "django_test_environment" in vars(item)["fixturenames"]
+    has_plugin = "django_test_environment" in internals.fixtures_of(item)
     return has_plugin and bool(getattr(settings, "configured", False))
 
 
@@ -41,7 +43,7 @@ def can_run_first(item: pytest.Item) -> bool:
         for name, fixture in vars(module).items()
         if name.startswith("django_db_") and not module.__name__.startswith("pytest_django")
     ]
-    used = itertools.chain(*vars(item)["_fixtureinfo"].name2fixturedefs.values())
+    used = itertools.chain(*internals.fixtures_of(item).values())
     of_session = [one.func for one in used if one.scope == "session" and _is_of_project(one.func)]
     for fixture in filter(callable, [*overriding, *of_session]):
         if "django_db_setup" not in inspect.signature(fixture).parameters:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from .command import Result
+from .sdk import command
 
 if TYPE_CHECKING:
     from _pytest.outcomes import Failed
@@ -36,11 +36,15 @@ class SplitbrainWarning(UserWarning):
     __module__ = "pytest_splitbrain"
 
 
-def failure(result: Result, message: str) -> Failed:
+def failure(kind: command.FailureKind, message: str) -> Failed:
     """Returns the exception for a command that did not pass."""
-    kinds = {1: Violation, 3: Inconclusive} if result.reports else {}
-    kind = Nondeterminism if result.code == 5 else kinds.get(result.code, SetupError)
-    return kind(message, pytrace=False)
+    classes = {
+        "violation": Violation,
+        "inconclusive": Inconclusive,
+        "nondeterminism": Nondeterminism,
+        "error": SetupError,
+    }
+    return classes[kind](message, pytrace=False)
 
 
 def expects_setup_error(item: pytest.Item) -> bool:

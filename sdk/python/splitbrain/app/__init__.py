@@ -18,6 +18,8 @@ Under splitbrain, importing this package makes time, randomness and threads virt
 process off from the network. `server` forks an `instance` for each boot, `scheduler` runs its
 threads one at a time, and `database` and `redis` carry the bytes of its clients. `processes`,
 `files` and `addresses` hide the machine, and `errors` and `background` tell bugs from outages.
+`messages` has the events and effects, and `state` what these modules share. All knowledge of other
+libraries is in `splitbrain.adapters`.
 """
 
 from __future__ import annotations
@@ -32,7 +34,11 @@ from ..service import Conflict, OutcomeUnknown, Refused
 if sys.platform != "linux":
     raise ImportError("splitbrain.app needs Linux; elsewhere, use a container or WSL")
 
-from . import asgi_server, celery_tasks, commands, database, django_project, server
+from ..adapters import httpx as _httpx
+from ..adapters import installation as _adapters
+from ..adapters.celery import jobs as _celery
+from ..adapters.django import project as _django
+from . import asgi_server, commands, database, server
 from .handlers import REGISTRY, Context, context
 
 __all__ = [
@@ -59,13 +65,13 @@ _Setup = TypeVar("_Setup", bound=Callable[[], Any])
 def django(settings: str, /, **overrides: Any) -> None:
     """Sets Django up with this settings module, and points its default database at the simulation.
     The keywords replace settings, such as `EMAIL_BACKEND`."""
-    django_project.configure(settings, overrides)
+    _django.configure(settings, overrides)
 
 
 def celery(application: str, /, *, queue: str) -> None:
     """Sends the tasks of the Celery application `"module:name"` to simulated queues. `queue` stands
     for Celery's default queue. A job has the last part of its task's name."""
-    celery_tasks.configure(application, queue)
+    _celery.configure(application, queue)
 
 
 def database_url(scheme: str = "postgresql") -> str:
@@ -106,7 +112,7 @@ def asgi(application: Any, /, service: str) -> Any:
     `httpx.AsyncClient` for that service's handlers, which may return its responses."""
     asgi = asgi_server.Server(application)
     startup(f"{service}.lifespan")(asgi.start)
-    return asgi.client()
+    return _httpx.asgi_client(asgi.serve)
 
 
 def command(start: str, /, *, output: str | None = None, status: int = 0) -> None:
@@ -143,4 +149,6 @@ def main() -> None:
 
 
 if wire.WIRE is not None:
+    _adapters.describe_libraries()
     server.prepare()
+    _adapters.install_for_application()

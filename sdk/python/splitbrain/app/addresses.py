@@ -29,49 +29,52 @@ _FIRST_ID = 0x6000_0000_0000
 #: The names that show that a file's ids are addresses, or keys that it shares with a library.
 _NEEDS_ADDRESSES = (b"ctypes", b"cffi", b"deepcopy", b"Pickler", b"get_objects")
 
-#: The number of each object, and what keeps the entry valid, by the object's address.
-_numbers: dict[int, int] = {}
-_keepers: dict[int, Any] = {}
-#: The addresses of the objects that allow no weak reference, and so are kept alive.
-_pinned: list[int] = []
+
+class _Numbering:
+    def __init__(self) -> None:
+        self.counter: Iterator[int] = itertools.count(1)
+        #: The number of each object, and what keeps the entry valid, by the object's address.
+        self.numbers: dict[int, int] = {}
+        self.keepers: dict[int, object] = {}
+        #: The addresses of the objects that allow no weak reference, and so are kept alive.
+        self.pinned: list[int] = []
 
 
-class _Counter:
-    numbers: Iterator[int] = itertools.count(1)
+_NUMBERING = _Numbering()
 
 
 def boot(seed: int) -> None:
     """Gives each boot numbers of its own, as each process has addresses of its own."""
-    _Counter.numbers = itertools.count((1 << 32) + seed % (1 << 32) * 257)
-    _pinned.clear()
+    _NUMBERING.counter = itertools.count((1 << 32) + seed % (1 << 32) * 257)
+    _NUMBERING.pinned.clear()
 
 
 def _number(value: object, /) -> int:
     address = id(value)
     try:
-        return _numbers[address]
+        return _NUMBERING.numbers[address]
     except KeyError:
         pass
     try:
-        _keepers[address] = weakref.ref(value, functools.partial(_forget, address))
+        _NUMBERING.keepers[address] = weakref.ref(value, functools.partial(_forget, address))
     except TypeError:
-        _keepers[address] = value
-        _pinned.append(address)
-    number = _numbers[address] = next(_Counter.numbers)
+        _NUMBERING.keepers[address] = value
+        _NUMBERING.pinned.append(address)
+    number = _NUMBERING.numbers[address] = next(_NUMBERING.counter)
     return number
 
 
 def _forget(address: int, _reference: object = None) -> None:
-    del _numbers[address], _keepers[address]
+    del _NUMBERING.numbers[address], _NUMBERING.keepers[address]
 
 
 def release() -> None:
     """Frees the objects that only their numbers keep alive. Their finalizers may wait."""
     probe = {0: object()}
-    addresses, _pinned[:] = list(_pinned), []
+    addresses, _NUMBERING.pinned = _NUMBERING.pinned, []
     for address in addresses:
-        if sys.getrefcount(_keepers[address]) > sys.getrefcount(probe[0]):
-            _pinned.append(address)
+        if sys.getrefcount(_NUMBERING.keepers[address]) > sys.getrefcount(probe[0]):
+            _NUMBERING.pinned.append(address)
         else:
             _forget(address)
 

@@ -3,16 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import http.cookiejar
-from importlib import import_module
 from typing import Any
-
-from .. import wire
-from ..service import OutcomeUnknown, Refused
-from . import values
-
-_MARK = "splitbrain"
 
 
 class Server:
@@ -21,23 +12,6 @@ class Server:
         self._state: dict[str, Any] = {}
         #: An event loop keeps no task alive.
         self._tasks: set[asyncio.Future[None]] = set()
-
-    def client(self) -> Any:
-        httpx = import_module("httpx")
-
-        async def mark(response: Any) -> None:
-            response.extensions[_MARK] = True
-
-        return httpx.AsyncClient(
-            transport=httpx.ASGITransport(self._serve),
-            base_url="http://testserver",
-            # Its requests come from different users.
-            cookies=http.cookiejar.CookieJar(
-                http.cookiejar.DefaultCookiePolicy(allowed_domains=[])
-            ),
-            event_hooks={"response": [mark]},
-            trust_env=False,
-        )
 
     async def _run_until(self, reached: asyncio.Future[None], *arguments: Any) -> None:
         """Runs the application until it ends or sets `reached`. Its remaining work then goes on."""
@@ -71,7 +45,7 @@ class Server:
         if failures:
             raise RuntimeError(f"the lifespan has failed: {failures[0]}")
 
-    async def _serve(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
+    async def serve(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
         responded: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         status = 0
 
@@ -86,22 +60,3 @@ class Server:
 
         scope = {**scope, "state": dict(self._state)}
         await self._run_until(responded, scope, receive, send_and_watch)
-
-
-def outcome_of(result: Any) -> Any:
-    """Turns a response of `Server.client` into the fields or the failure of its handler."""
-    if type(result).__name__ != "Response" or _MARK not in getattr(result, "extensions", ()):
-        return result
-    if result.status_code >= 500:
-        raise OutcomeUnknown(str(result.status_code))
-    if result.status_code >= 400:
-        raise Refused(str(result.status_code))
-    if result.status_code in (307, 308):
-        wire.warn(
-            "a handler returns a redirect, which counts as a success although its target has not "
-            "run: check the path's last slash, or pass `follow_redirects=True`"
-        )
-    with contextlib.suppress(ValueError):
-        if isinstance(body := result.json(), dict):
-            return values.leaves({name: one for name, one in body.items() if name != "request"})
-    return {}

@@ -18,7 +18,7 @@ from typing import Any
 from .. import sources
 from . import holders
 from .errors import reason_of
-from .handlers import Context
+from .handlers import Execution
 from .scheduler import ORIGIN, SCHEDULER
 
 
@@ -27,7 +27,7 @@ class _Suspect:
     """A future that has died of a bug. Its exception could keep it alive, so only text is kept."""
 
     future: weakref.ref[Any]
-    origin: Context | None
+    origin: Execution | None
     warning: str
 
 
@@ -36,7 +36,7 @@ def _is_unread(future: Any) -> bool:
     return bool(getattr(future, "_log_traceback", False))
 
 
-def _fail(error: BaseException, origin: Context | None = None) -> None:
+def _fail(error: BaseException, origin: Execution | None = None) -> None:
     SCHEDULER.fail(error, origin or ORIGIN.get())
 
 
@@ -53,27 +53,27 @@ class Watcher:
         self._suspects: list[_Suspect] = []
         self._warnings: set[str] = set()
         #: The executions of requests, jobs and timers that have not ended.
-        self._running: list[Context] = []
+        self._running: list[Execution] = []
         #: The classes of the exceptions that each execution has retrieved from executors.
-        self._retrieved: set[tuple[Context | None, type]] = set()
+        self._retrieved: set[tuple[Execution | None, type]] = set()
         self._is_review_due = False
 
     def install(self) -> None:
         self._watch_loops()
         self._watch_executors()
 
-    def begin(self, context: Context) -> None:
-        self._running.append(context)
+    def begin(self, execution: Execution) -> None:
+        self._running.append(execution)
 
-    def is_running(self, context: Context) -> bool:
-        return context in self._running
+    def is_running(self, execution: Execution) -> bool:
+        return execution in self._running
 
-    def end(self, context: Context) -> None:
-        if context in self._running:
-            self._running.remove(context)
+    def end(self, execution: Execution) -> None:
+        if execution in self._running:
+            self._running.remove(execution)
         self._is_review_due = True
 
-    def notice(self, future: Any, origin: Context | None) -> None:
+    def notice(self, future: Any, origin: Execution | None) -> None:
         """Takes a future that may have just ended."""
         if not _is_unread(future) or any(one.future() is future for one in self._suspects):
             return
@@ -81,7 +81,7 @@ class Watcher:
             self._suspects.append(_Suspect(weakref.ref(future), origin, _warning(future)))
             self._is_review_due = True
 
-    def after_callback(self, handle: Any, origin: Context | None) -> None:
+    def after_callback(self, handle: Any, origin: Execution | None) -> None:
         """Takes a callback of asyncio. It may be a task's step, or have ended its argument."""
         for one in (getattr(handle._callback, "__self__", None), *(handle._args or ())):
             if issubclass(type(one), asyncio.Future):
@@ -107,7 +107,7 @@ class Watcher:
         abandoned = {one.warning for one in self._suspects if one.origin not in self._running}
         return sorted(abandoned | self._warnings)
 
-    def _report(self, future: Any, origin: Context | None) -> None:
+    def _report(self, future: Any, origin: Execution | None) -> None:
         # Code that has caught the first error of a batch need not look at the others.
         is_of_executor = isinstance(future, concurrent.futures.Future)
         if is_of_executor and (origin, type(future._exception)) in self._retrieved:

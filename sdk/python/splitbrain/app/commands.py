@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from .. import guards
 from .inputs import RECORDER
-from .processes import Identity
+from .state import PROCESS
 
 #: An answer must fit into a pipe, so that its process ends without a reader.
 _OUTPUT_BYTES_MAX = 60_000
@@ -20,11 +20,6 @@ class _Answer(NamedTuple):
     #: None for a command that really runs.
     output: str | None
     status: int
-
-
-class Policy:
-    #: How to let a program run.
-    allowing = 'allow it with app.command("{}")'
 
 
 #: By the first words of the command.
@@ -52,7 +47,7 @@ def advice(command: Any) -> str:
     words = words_of(command)
     words = words_of(words[2]) if words[:2] == ("sh", "-c") and len(words) > 2 else words
     program = "".join(words[:1])
-    allowing = "" if Identity.is_in_run else f", or {Policy.allowing.format(program)}"
+    allowing = "" if PROCESS.is_in_run else f", or {PROCESS.policy.command_advice.format(program)}"
     return (
         f"the application runs `{shlex.join(words)}`, and subprocesses are not available in a "
         f'simulation: answer it with app.command("{program}", output="…"){allowing}'
@@ -72,7 +67,7 @@ def _intercept() -> None:
 
         answer = _declared[max(starts, key=len)]
         if answer.output is None:
-            if Identity.is_in_run:
+            if PROCESS.is_in_run:
                 guards.refuse(advice(args))
             RECORDER.gap = f"the application runs `{words[0]}`, which may read anything"
             start_declared(initialize, process, args, *more, **options)

@@ -1,7 +1,7 @@
 """Keeps the application from reaching anything outside the simulation, from before its import.
 
 The kernel denies every socket but Unix ones, which also holds for C libraries. The paths of Unix
-sockets are checked in Python's sockets, and in the `connect` functions of the drivers.
+sockets are checked in Python's sockets, and by the adapters of the drivers.
 """
 
 from __future__ import annotations
@@ -11,13 +11,12 @@ import signal
 import socket
 import sys
 from collections.abc import Mapping
-from types import ModuleType
 from typing import Any
 
-from .. import guards, isolation, patching, sources
+from .. import guards, patching, sources
 from ..isolation import Sandbox
 from . import commands, database, places, seccomp
-from .processes import Identity
+from .state import PROCESS
 
 _PROCESS_EVENTS = {"os.exec", "os.fork", "os.forkpty", "os.posix_spawn", "os.system"}
 _LOOKUP_EVENTS = {f"socket.get{name}" for name in ("addrinfo", "hostbyaddr", "hostbyname")}
@@ -31,18 +30,12 @@ _EVENTS = {
 }
 
 
-class Policy:
-    #: How to keep a client inside the simulation.
-    advice = "replace that client in the settings, or route it through `app.context().call`"
-    own_sockets = {database.SOCKET}
-
-
 def _refuse_address(address: object) -> None:
     library = _calling_library()
     through = f" through {library}" if library else ""
     guards.refuse(
         f"the application tries to reach {address}{through}, which is outside the simulation: "
-        + Policy.advice
+        + PROCESS.policy.network_advice
     )
 
 
@@ -94,7 +87,7 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
     elif event in _LOOKUP_EVENTS:
         _refuse_address(":".join(str(part) for part in arguments[:2]))
     elif event in _ADDRESS_EVENTS:
-        if arguments[1] is not None and str(arguments[1]) not in Policy.own_sockets:
+        if arguments[1] is not None and str(arguments[1]) not in PROCESS.policy.own_sockets:
             _refuse_address(arguments[1])
     elif not (_is_called_by("ctypes.util", "platform") or _is_own_process() or _is_declared()):
         if event == "subprocess.Popen":
@@ -102,7 +95,7 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
         guards.refuse("subprocesses are not available in a simulation: replace the command")
 
 
-def _check_target(options: Mapping[str, Any]) -> None:
+def check_database_address(options: Mapping[str, object]) -> None:
     """Checks where libpq would connect to."""
     host = options.get("hostaddr") or options.get("host") or options.get("service")
     host = host or os.environ.get("PGSERVICE") or os.environ.get("PGHOST") or "its default socket"
@@ -113,31 +106,8 @@ def _check_target(options: Mapping[str, Any]) -> None:
         )
 
 
-def _guard_psycopg(module: ModuleType) -> None:
-    def guarded(connect: patching.Function) -> Any:
-        def call(cls: type, /, conninfo: str = "", **options: Any) -> Any:
-            given = {name: value for name, value in options.items() if value is not None}
-            _check_target({**module.conninfo.conninfo_to_dict(conninfo), **given})
-            return connect(cls, conninfo, **options)
-
-        return classmethod(call)
-
-    for kind in (module.Connection, module.AsyncConnection):
-        kind.connect = guarded(kind.connect.__func__)
-    vars(module)["connect"] = module.Connection.connect
-
-
-def _guard_psycopg2(module: ModuleType) -> None:
-    def call(dsn: str | None = None, *arguments: Any, **options: Any) -> Any:
-        given = {name: value for name, value in options.items() if value is not None}
-        _check_target({**module.extensions.parse_dsn(dsn or ""), **given})
-        return connect(dsn, *arguments, **options)
-
-    connect = patching.redirect(module.connect, call)
-
-
 def _look_up(name: str) -> str:
-    if name not in (Identity.host, "localhost"):
+    if name not in (PROCESS.host, "localhost"):
         _refuse_address(name)
     return "127.0.0.1"
 
@@ -149,12 +119,11 @@ def _refuse_alarm(*arguments: Any) -> Any:
 
 
 def install() -> None:
+    PROCESS.policy.own_sockets.add(database.SOCKET)
     seccomp.deny_network()
     sys.addaudithook(_audit)
-    isolation.on_import("psycopg", _guard_psycopg)
-    isolation.on_import("psycopg2", _guard_psycopg2)
-    patching.redirect(socket.gethostname, lambda: Identity.host)
-    patching.redirect(socket.getfqdn, lambda name="": name or Identity.host)
+    patching.redirect(socket.gethostname, lambda: PROCESS.host)
+    patching.redirect(socket.getfqdn, lambda name="": name or PROCESS.host)
     patching.redirect(socket.gethostbyname, _look_up)
     patching.redirect(signal.alarm, _refuse_alarm)
     patching.redirect(signal.setitimer, _refuse_alarm)

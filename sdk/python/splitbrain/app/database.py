@@ -1,6 +1,6 @@
 """The socket that the application's drivers connect to. Its bytes travel as simulated messages.
 
-The drivers wait through `select`, by their own public settings, so that the scheduler sees it.
+Their adapters make the drivers wait through `select`, so that the scheduler sees it.
 """
 
 from __future__ import annotations
@@ -11,26 +11,31 @@ import select
 import socket
 import struct
 from collections.abc import Callable
-from types import ModuleType
-from typing import Any
+from typing import NamedTuple
 
-from .. import guards, isolation, patching
 from ..wire import Effects
-from .models import Correction, Models
+from .messages import DatabaseAnswer, DatabaseClose, DatabaseSend
+from .state import PROCESS
 
 #: A descriptor that each instance points at a folder of its own. So the settings, which are read
 #: before the fork, lead to the instance's socket.
 FOLDER = os.open(os.devnull, os.O_RDONLY)
 HOST, PORT, NAME = f"/proc/self/fd/{FOLDER}", 5432, "simulation"
 SOCKET = f"{HOST}/.s.PGSQL.{PORT}"
-DRIVERS = ("psycopg", "psycopg2", "asyncpg")
 
 #: The most bytes that one reply to splitbrain carries. The rest follows the next event.
 BYTES_PER_EVENT_MAX = 300_000
 #: The length and the code with which a cancel request starts.
-CANCEL_REQUEST = struct.pack("!II", 16, 80877102)
+_CANCEL_REQUEST = struct.pack("!II", 16, 80877102)
 _TERMINATE = b"X\0\0\0\4"
 _real_poll = select.poll
+
+
+class Sender(NamedTuple):
+    """The execution and the line that have written some bytes."""
+
+    task: int | None
+    place: str | None
 
 
 class _Connection:
@@ -46,9 +51,6 @@ class _Connection:
 class Listener:
     """The server's end of the connections of one instance."""
 
-    #: The number of connections that the server or a fault has ended or refused since the boot.
-    losses = 0
-
     def __init__(self, folder: str, effects: Effects) -> None:
         os.dup2(os.open(folder, os.O_RDONLY | os.O_DIRECTORY), FOLDER)
         self._effects = effects
@@ -62,16 +64,16 @@ class Listener:
         #: The bytes that the current event may still carry.
         self.budget = BYTES_PER_EVENT_MAX
 
-    def deliver(self, event: dict[str, Any]) -> None:
+    def deliver(self, answer: DatabaseAnswer) -> None:
         """Takes an answer of the database."""
-        connection = self._connections.get(event["connection"])
+        connection = self._connections.get(answer.connection)
         if connection is not None:
-            connection.unsent += bytes.fromhex(event["data"])
-            connection.is_closed = event["closed"]
+            connection.unsent += bytes.fromhex(answer.data)
+            connection.is_closed = answer.closed
             if connection.is_closed and not connection.is_cancel:
-                Listener.losses += 1
+                PROCESS.losses += 1
 
-    def transfer(self, describe_sender: Callable[[], dict[str, Any]]) -> None:
+    def transfer(self, describe_sender: Callable[[], Sender]) -> None:
         """Passes answers to the drivers, and what they have written to splitbrain."""
         for connection in [
             one for one in self._connections.values() if one.unsent or one.is_closed
@@ -93,8 +95,8 @@ class Listener:
         self._poll.register(peer, select.POLLIN)
         return connection.number
 
-    def send(self, effect: dict[str, Any]) -> None:
-        self._effects.add(effect)
+    def send(self, effect: DatabaseSend | DatabaseClose) -> None:
+        self._effects.add(effect.to_json())
 
     def _write(self, connection: _Connection) -> None:
         try:
@@ -106,7 +108,7 @@ class Listener:
         if connection.is_closed and not connection.unsent:
             self._close(connection)
 
-    def _read(self, connection: _Connection, describe_sender: Callable[[], dict[str, Any]]) -> None:
+    def _read(self, connection: _Connection, describe_sender: Callable[[], Sender]) -> None:
         try:
             data = connection.peer.recv(max(self.budget, len(_TERMINATE)))
         except OSError:
@@ -116,47 +118,28 @@ class Listener:
             return
         self.budget -= len(data)
         if connection.is_cancel is None:
-            connection.is_cancel = data.startswith(CANCEL_REQUEST)
-        effect = {"do": "database_send", "connection": connection.number, "data": data.hex()}
-        self.send({**effect, **describe_sender()})
+            connection.is_cancel = data.startswith(_CANCEL_REQUEST)
+        sender = describe_sender()
+        self.send(DatabaseSend(connection.number, data.hex(), sender.task, sender.place))
 
     def _close(self, connection: _Connection) -> None:
         self._poll.unregister(connection.peer)
         connection.peer.close()
         del self._connections[connection.number]
-        self.send({"do": "database_close", "connection": connection.number})
+        self.send(DatabaseClose(connection.number))
 
 
-def _make_psycopg2_wait(module: ModuleType) -> None:
-    states = module.extensions
-
-    def wait(connection: Any) -> None:
-        while (state := connection.poll()) != states.POLL_OK:
-            waited = [connection.fileno()]
-            select.select(*((waited, []) if state == states.POLL_READ else ([], waited)), [])
-
-    states.set_wait_callback(wait)
-    for name in ("copy_expert", "copy_from", "copy_to"):
-        _refuse_blocking(states.cursor, name, "COPY")
-    _refuse_blocking(states.connection, "lobject", "large objects")
-
-
-def _refuse_blocking(kind: type, name: str, feature: str) -> None:
-    """With a wait callback, psycopg2 raises an error that looks like the application's own."""
-    method = getattr(kind, name)
-
-    def call(*arguments: Any, **options: Any) -> Any:
-        if Models.has(Correction.PSYCOPG2_REFUSALS):
-            guards.refuse(
-                f"psycopg2 cannot use {feature} in a simulation: use psycopg 3 or asyncpg"
-            )
-        return method(*arguments, **options)
-
-    patching.set_attribute(kind, name, call)
+def cancel(backend_pid: int) -> None:
+    """Sends a cancel request, and waits until the server closes its connection. It replaces the
+    calls of libpq that do so in C, where the scheduler cannot run."""
+    secret = 0  # The simulated server gives every session this one.
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(SOCKET)
+        connection.sendall(_CANCEL_REQUEST + struct.pack("!ii", backend_pid, secret))
+        select.select([connection], [], [])
 
 
 def install() -> None:
     for name in ("PGHOSTADDR", "PGSERVICE"):
         os.environ.pop(name, None)
-    os.environ.update(PGHOST=HOST, PGPORT=str(PORT), PSYCOPG_WAIT_FUNC="wait_select")
-    isolation.on_import("psycopg2", _make_psycopg2_wait)
+    os.environ.update(PGHOST=HOST, PGPORT=str(PORT))

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 
 from .. import sources
 from ..service import Conflict, OutcomeUnknown, Refused
-from .database import Listener
-from .models import Correction, Models
+from .models import Correction
+from .state import PROCESS
 
 _CONFLICT_STATES = ("40001", "40P01")
 #: Lost and refused connections, and the server's timeouts.
@@ -32,7 +32,6 @@ _TIMEOUTS = {
     *("TimeoutError", "ConnectionTimeout", "CancellationTimeout", "PoolTimeout"),
     "SoftTimeLimitExceeded",
 }
-_FULL_POOL = "psycopg_pool", "TooManyRequests"
 _MISTAKES = {
     *("DataError", "DoesNotExist", "IntegrityError", "MultipleObjectsReturned"),
     *("NotSupportedError", "ProgrammingError"),
@@ -40,26 +39,19 @@ _MISTAKES = {
 
 #: What drivers say when they are given a connection that has ended earlier.
 _DEAD_CONNECTION = re.compile(r"connect|closed|socket|pipe|EOF|(from|to) server", re.IGNORECASE)
-#: The code that raises an exception which the project has given to it.
-_MOCK_MODULES = ("unittest.mock", "mock.mock")
-_RELAYS = {
-    ("celery", "raise_with_context"),
-    ("requests_mock", "get_response"),
-    ("responses", "get_response"),
-}
 
 
 def reason_of(error: BaseException, losses_before: int = 0) -> str | None:
     """Returns the reason with which a handler fails, or None if the exception is a bug.
-    `losses_before` is the value of `Listener.losses` when the failed work began."""
-    if not Models.has(Correction.EXPLAINED_OUTAGES):
+    `losses_before` is the value of `PROCESS.losses` when the failed work began."""
+    if not PROCESS.has(Correction.EXPLAINED_OUTAGES):
         return _reason_by_name(error)
 
     reason, is_deliberate, is_overruled = None, False, False
     for link in _chain(error):
         if (decided := _explicit_reason(link)) is not None:
             return decided
-        if members := _members(link):
+        if members := members_of(link):
             return _reason_of_group(members, losses_before) or reason
 
         # A cause that was never raised comes from the code that raised its effect.
@@ -84,6 +76,11 @@ def looks_like_outage(error: BaseException) -> bool:
     """Returns whether the name of a bug's class could mislead the reader of its traceback."""
     names = _names(error)
     return bool(names & _OUTAGES) and not names & _MISTAKES
+
+
+def first_sqlstate(error: BaseException) -> str | None:
+    """Returns the SQLSTATE of an exception, or of one that it wraps."""
+    return next(filter(None, map(_sqlstate, _chain(error))), None)
 
 
 def _names(error: BaseException) -> set[str]:
@@ -111,7 +108,7 @@ def _explicit_reason(error: BaseException) -> str | None:
     return "conflict" if isinstance(error, Conflict) else None
 
 
-def _members(error: BaseException) -> tuple[BaseException, ...]:
+def members_of(error: BaseException) -> tuple[BaseException, ...]:
     # Before Python 3.11, the class comes from a package.
     return getattr(error, "exceptions", ()) if "BaseExceptionGroup" in _names(error) else ()
 
@@ -130,7 +127,7 @@ def _sqlstate(error: BaseException) -> str | None:
 
 def _is_timeout(error: BaseException) -> bool:
     origin = type(error).__module__.partition(".")[0], type(error).__name__
-    return bool(_names(error) & _TIMEOUTS) or origin == _FULL_POOL
+    return bool(_names(error) & _TIMEOUTS) or origin in PROCESS.libraries.timeouts
 
 
 def _follows_loss(error: BaseException, losses_before: int) -> bool:
@@ -138,9 +135,9 @@ def _follows_loss(error: BaseException, losses_before: int) -> bool:
     names = _names(error)
     is_generic = type(error).__name__ in ("DatabaseError", "InternalClientError")
     is_of_driver = is_generic or names & {"ConnectionError", "OperationalError", "InterfaceError"}
-    if not is_of_driver or names & _MISTAKES or Listener.losses == 0:
+    if not is_of_driver or names & _MISTAKES or PROCESS.losses == 0:
         return False
-    if Listener.losses > losses_before:
+    if PROCESS.losses > losses_before:
         return True
     # A pool may have kept a connection that was lost before this work began.
     return _DEAD_CONNECTION.search(str(error).partition("\n")[0]) is not None
@@ -154,7 +151,8 @@ def _is_deliberate(error: BaseException) -> bool:
         entry = entry.tb_next
 
     code, module = entry.tb_frame.f_code, entry.tb_frame.f_globals.get("__name__", "")
-    if module in _MOCK_MODULES or (module.partition(".")[0], code.co_name) in _RELAYS:
+    is_relay = (module.partition(".")[0], code.co_name) in PROCESS.libraries.relays
+    if is_relay or module in PROCESS.libraries.mock_modules:
         return True
     # A driver in C has no frame, so its exceptions also start in the project's code.
     return (

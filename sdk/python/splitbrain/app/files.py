@@ -20,7 +20,8 @@ from typing import Any
 
 from .. import wire
 from . import database, overlays
-from .models import Correction, Models
+from .models import Correction
+from .state import PROCESS
 
 #: A descriptor that each process points at the files of its run. So their paths, which an
 #: application may store in the database, are the same in every run.
@@ -45,15 +46,14 @@ _CHANGES = {
 _WRITE_FLAGS = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 
 
-class Original:
-    #: The project's own media folder, which runs of earlier versions of the models still use.
-    media: str | None = None
-
-
 class _Names(tempfile._RandomNameSequence):  # type: ignore[name-defined,misc]
     """Names for temporary files. They leave the application's own random numbers alone."""
 
+    #: This hides a property of the base class.
     rng = random.Random(0)
+
+
+_NAMES = _Names()
 
 
 def _point_at(folder: str) -> None:
@@ -114,12 +114,12 @@ class Run:
     def enter(self, seed: int) -> None:
         """Makes a new fork use these files."""
         _point_at(self._files)
-        _Names.rng = random.Random(f"files {seed}")
-        if not Models.has(Correction.EMPTY_MEDIA_ROOT) and Original.media is not None:
+        _NAMES.rng = random.Random(f"files {seed}")
+        if not PROCESS.has(Correction.EMPTY_MEDIA_ROOT) and PROCESS.original_media is not None:
             with contextlib.suppress(OSError):
                 os.rmdir(MEDIA)
-                os.makedirs(Original.media, exist_ok=True)
-                os.symlink(Original.media, MEDIA)
+                os.makedirs(PROCESS.original_media, exist_ok=True)
+                os.symlink(PROCESS.original_media, MEDIA)
         if self._views:
             overlays.cover(self._views)
         if not self._is_setup:
@@ -170,7 +170,7 @@ class Store:
             os.makedirs(f"{self._imported}/{name}")
         _point_at(self._imported)
         os.environ["TMPDIR"] = tempfile.tempdir = TEMPORARY
-        vars(tempfile)["_name_sequence"] = _Names()
+        vars(tempfile)["_name_sequence"] = _NAMES
 
     def run(self, number: Hashable) -> Run:
         """Returns the files of a run, and creates them at its first boot."""

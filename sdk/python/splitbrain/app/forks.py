@@ -15,9 +15,7 @@ from typing import Any
 
 from . import places, threads
 from .scheduler import SCHEDULER, Worker
-
-#: The modules whose threads take their work from a queue, and keep nothing between two items.
-_POOLS = ("anyio._backends._asyncio", "concurrent.futures.thread", "psycopg_pool.pool")
+from .state import PROCESS
 
 
 def replace(descriptor: int, replacement: socket.socket) -> None:
@@ -49,7 +47,8 @@ class Thread:
         callers = places.callers(self.frames.get(("queue", "get")))
         modules = (frame.f_globals.get("__name__") for frame in callers)
         taker = next((one for one in modules if one not in ("queue", threads.__name__)), None)
-        return self.thread is not None and bool(taker in _POOLS or self.loop())
+        is_of_pool = taker == "concurrent.futures.thread" or taker in PROCESS.libraries.pools
+        return self.thread is not None and bool(is_of_pool or self.loop())
 
     def abandon(self) -> Callable[[], None]:
         """Keeps the thread from ever continuing. Returns a function that starts it anew."""

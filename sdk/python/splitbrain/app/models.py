@@ -7,12 +7,10 @@ models on. `boot` states the run's version. The simulator's own corrections are 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from enum import Enum, unique
-from typing import Any
 
 #: The version of a `boot` that states none, and of the import, which serves runs of all versions.
-_UNSTATED_VERSION = 3
+UNSTATED_VERSION = 3
 
 
 @unique
@@ -34,17 +32,3 @@ class Correction(Enum):
     def __init__(self, first_version: int, behaviour: str) -> None:
         self.first_version = first_version
         self.behaviour = behaviour
-
-
-class Models:
-    """The models of this process's run."""
-
-    _version = _UNSTATED_VERSION
-
-    @classmethod
-    def has(cls, correction: Correction) -> bool:
-        return correction.first_version <= cls._version
-
-
-def select(boot: Mapping[str, Any]) -> None:
-    Models._version = boot.get("models", _UNSTATED_VERSION)

@@ -10,19 +10,10 @@ from types import FrameType
 from typing import Any
 
 from .. import sources
+from .state import PROCESS
 
-#: The packages that only carry statements.
-_CARRIERS = {
-    *sys.stdlib_module_names,
-    *("splitbrain", "asgiref", "asyncpg", "django", "greenlet", "peewee", "sqlalchemy", "sqlmodel"),
-    *("psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"),
-    *("django_redis", "fakeredis", "redis"),
-    *("_pytest", "httpx", "httpx2", "requests"),
-}
-
-
-#: The files that only start the application, such as a test. A library's place omits them.
-ENTRY_POINTS: set[str] = set()
+#: These only carry statements, as do the packages that adapters add.
+_CARRIERS = {*sys.stdlib_module_names, "splitbrain"}
 
 
 def callers(frame: FrameType | None) -> Iterator[FrameType]:
@@ -51,10 +42,11 @@ def innermost(frames: Iterable[FrameType]) -> str | None:
 def innermost_line(lines: Iterable[tuple[FrameType, int]]) -> str | None:
     library = None
     for frame, line in lines:
-        if frame.f_globals.get("__name__", "").partition(".")[0] in _CARRIERS:
+        package = frame.f_globals.get("__name__", "").partition(".")[0]
+        if package in _CARRIERS or package in PROCESS.libraries.carriers:
             continue
         place = f"{short_path(frame.f_code.co_filename)}:{line}"
-        if library and frame.f_code.co_filename in ENTRY_POINTS:
+        if library and frame.f_code.co_filename in PROCESS.policy.entry_points:
             break
         if sources.is_project(frame.f_code.co_filename):
             return f"{library} from {place}" if library else place

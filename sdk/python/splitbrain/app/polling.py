@@ -17,7 +17,8 @@ from types import CodeType, FrameType
 from typing import Any
 
 from . import places
-from .scheduler import SCHEDULER, Real, deadline_after
+from .scheduler import SCHEDULER, deadline_after
+from .state import REAL
 
 #: The polls without a wait after which a loop yields if it makes no progress, and if it does.
 IDLE_POLLS_MAX, POLLS_MAX = 8192, 1 << 20
@@ -36,7 +37,7 @@ _Variables = dict[str, tuple[Any, int | None]]
 _known: set[CodeType] = set()
 
 
-class _Streak:
+class Streak:
     """The polls of the running thread since it last waited of its own accord."""
 
     def __init__(self) -> None:
@@ -78,9 +79,9 @@ def count(polls: int = 1) -> None:
         return
     streak = worker.streak
     if streak is None:
-        streak = worker.streak = _Streak()
+        streak = worker.streak = Streak()
     streak.polls += polls
-    if streak.polls < streak.next_sample or worker.real_ident != Real.get_ident():
+    if streak.polls < streak.next_sample or worker.real_ident != REAL.get_ident():
         return
 
     streak.next_sample = streak.polls + POLLS_PER_SAMPLE

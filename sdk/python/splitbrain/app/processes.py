@@ -7,6 +7,7 @@ fork for this boot. So the id of another instance, or of an earlier boot, names 
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import errno
 import operator
 import os
@@ -16,47 +17,36 @@ import string
 import sys
 import threading
 import zlib
-from collections.abc import Mapping
 from typing import Any
 
 from .. import guards, patching
 from . import seccomp
-from .models import Correction, Models
+from .messages import Boot
+from .models import Correction
+from .state import FIRST_BOOT_PID, IMPORT_PID, INIT_PID, PROCESS, REAL
 
-INIT_PID, IMPORT_PID, FIRST_BOOT_PID = 1, 99, 100
 _IGNORED_BY_DEFAULT = (signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH)
 
 
-class Identity:
-    """What the process believes itself to be."""
-
-    host, pid, parent = "splitbrain", IMPORT_PID, INIT_PID
-    #: False during the import and the set-up.
-    is_in_run = False
-
-
-class Real:
-    """The functions that `install` replaces."""
-
-    getpid: patching.Function = os.getpid
-    kill: patching.Function = os.kill
-
-
+@dataclasses.dataclass
 class _Signals:
-    handlers: dict[int, Any] = {}
+    handlers: dict[int, Any] = dataclasses.field(default_factory=dict)
     #: The descriptor through which an event loop learns of a signal.
-    wakeup = -1
+    wakeup: int = -1
     #: The process of each descriptor from `pidfd_open`.
-    descriptors: dict[int, int] = {}
+    descriptors: dict[int, int] = dataclasses.field(default_factory=dict)
 
 
-def boot(event: Mapping[str, Any]) -> None:
+_SIGNALS = _Signals()
+
+
+def boot(event: Boot) -> None:
     """Gives a new fork its identity."""
-    seccomp.deny_signals(Real.getpid())
-    offset = _first_offset(event["name"]) if Models.has(Correction.PROCESS_ID_PER_INSTANCE) else 0
-    Identity.host, Identity.parent = event["name"], IMPORT_PID
-    Identity.is_in_run = event["role"] != "setup"
-    Identity.pid = FIRST_BOOT_PID + offset + event["incarnation"]
+    seccomp.deny_signals(REAL.getpid())
+    offset = _first_offset(event.name) if PROCESS.has(Correction.PROCESS_ID_PER_INSTANCE) else 0
+    PROCESS.host, PROCESS.parent = event.name, IMPORT_PID
+    PROCESS.is_in_run = event.role != "setup"
+    PROCESS.pid = FIRST_BOOT_PID + offset + event.incarnation
 
 
 def _first_offset(instance: str) -> int:
@@ -72,9 +62,9 @@ def _error(number: int) -> OSError:
 
 def _find(pid: int) -> int:
     """Returns the id of an existing process. Zero stands for the caller."""
-    if operator.index(pid) not in (0, Identity.pid, IMPORT_PID, INIT_PID):
+    if operator.index(pid) not in (0, PROCESS.pid, IMPORT_PID, INIT_PID):
         raise _error(errno.ESRCH)
-    return pid or Identity.pid
+    return pid or PROCESS.pid
 
 
 def _kill(pid: int, number: int, /) -> None:
@@ -84,7 +74,7 @@ def _kill(pid: int, number: int, /) -> None:
     target = _find(abs(pid))
     if number == 0:
         return
-    if target != Identity.pid:
+    if target != PROCESS.pid:
         guards.refuse(
             f"the application sends {_name(number)} to the process that started it, "
             "which is not simulated: use a `Crash` fault"
@@ -98,10 +88,10 @@ def _name(number: int) -> str:
 
 def _deliver(number: int) -> None:
     """Calls the handler in the sending thread, because the application has no main thread."""
-    handler = _Signals.handlers.get(number, signal.SIG_DFL)
+    handler = _SIGNALS.handlers.get(number, signal.SIG_DFL)
     if callable(handler) and number not in (signal.SIGKILL, signal.SIGSTOP):
         with contextlib.suppress(OSError):
-            os.write(_Signals.wakeup, bytes([number]))
+            os.write(_SIGNALS.wakeup, bytes([number]))
         handler(int(number), sys._getframe(1))
     elif handler != signal.SIG_IGN and number not in _IGNORED_BY_DEFAULT:
         guards.refuse(
@@ -119,24 +109,24 @@ def _kill_thread(ident: int, number: int, /) -> None:
 def _open_descriptor(pid: int, flags: int = 0) -> int:
     target = _find(pid)
     descriptor = os.eventfd(0)  # It is never readable, like that of a process that runs.
-    _Signals.descriptors[descriptor] = target
+    _SIGNALS.descriptors[descriptor] = target
     return descriptor
 
 
 def _kill_descriptor(descriptor: int, number: int, _info: None = None, _flags: int = 0, /) -> None:
-    if descriptor not in _Signals.descriptors:
+    if descriptor not in _SIGNALS.descriptors:
         raise _error(errno.EBADF)
-    _kill(_Signals.descriptors[descriptor], number)
+    _kill(_SIGNALS.descriptors[descriptor], number)
 
 
 def _set_handler(number: int, handler: Any) -> Any:
-    previous = _Signals.handlers.get(number, signal.SIG_DFL)
-    _Signals.handlers[number] = handler
+    previous = _SIGNALS.handlers.get(number, signal.SIG_DFL)
+    _SIGNALS.handlers[number] = handler
     return previous
 
 
 def _set_wakeup(descriptor: int, /, **_options: bool) -> int:
-    previous, _Signals.wakeup = _Signals.wakeup, descriptor
+    previous, _SIGNALS.wakeup = _SIGNALS.wakeup, descriptor
     return previous
 
 
@@ -151,11 +141,11 @@ def _apply_to_caller(function: patching.Function, position: int) -> None:
 
 
 def install() -> None:
-    Real.getpid = patching.redirect(os.getpid, lambda: Identity.pid)
-    Real.kill = patching.redirect(os.kill, _kill)
+    REAL.getpid = patching.redirect(os.getpid, lambda: PROCESS.pid)
+    REAL.kill = patching.redirect(os.kill, _kill)
     replacements: dict[tuple[object, str], patching.Function] = {
-        (os, "getppid"): lambda: Identity.parent,
-        (os, "getpgrp"): lambda: Identity.pid,
+        (os, "getppid"): lambda: PROCESS.parent,
+        (os, "getpgrp"): lambda: PROCESS.pid,
         (os, "getpgid"): _find,
         (os, "getsid"): _find,
         # Splitbrain ends the program through its real process group.
@@ -181,7 +171,7 @@ def install() -> None:
 
     vars(signal).update(
         signal=_set_handler,
-        getsignal=lambda number: _Signals.handlers.get(number, signal.SIG_DFL),
+        getsignal=lambda number: _SIGNALS.handlers.get(number, signal.SIG_DFL),
         set_wakeup_fd=_set_wakeup,
         siginterrupt=lambda _number, _flag: None,
     )

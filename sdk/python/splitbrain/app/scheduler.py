@@ -6,7 +6,6 @@ thread. Nothing preempts it, so only waits are points at which another thread ca
 
 from __future__ import annotations
 
-import _thread
 import contextvars
 import itertools
 import math
@@ -15,10 +14,15 @@ import sys
 from collections import deque
 from collections.abc import Callable
 from types import FrameType
-from typing import Any
+from typing import TYPE_CHECKING
 
-from .. import debugger, guards, patching
+from .. import debugger, guards
 from ..isolation import Sandbox
+from .state import REAL
+
+if TYPE_CHECKING:
+    from .handlers import Execution
+    from .polling import Streak
 
 #: A thread that sleeps in the kernel for this many checks is blocked outside the simulation.
 BLOCKED_CHECKS, CHECK_SECONDS = 10, 0.1
@@ -28,16 +32,7 @@ DELAY_MAX = 3e9
 IMPORT_WAIT_MAX = 120 * 10**9
 
 #: The execution of a handler that the running code works for.
-ORIGIN: contextvars.ContextVar[Any] = contextvars.ContextVar("origin", default=None)
-
-
-class Real:
-    """The functions that `install` replaces."""
-
-    allocate_lock: patching.Function = _thread.allocate_lock
-    get_ident: patching.Function = _thread.get_ident
-    get_native_id: patching.Function = _thread.get_native_id
-    start_thread: patching.Function = _thread.start_new_thread
+ORIGIN: contextvars.ContextVar[Execution | None] = contextvars.ContextVar("origin", default=None)
 
 
 class Blocked(Exception):
@@ -55,13 +50,13 @@ class Worker:
         self.origin = ORIGIN.get()
         #: Its real identifiers, once it has started.
         self.real_ident = self.native_id = 0
-        self.gate = Real.allocate_lock()
+        self.gate = REAL.allocate_lock()
         self.gate.acquire()
         #: The place at which it is parked.
         self.frame: FrameType | None = None
         self.has_returned = False
         #: What `polling` has seen since the thread last parked.
-        self.streak: Any = None
+        self.streak: Streak | None = None
         #: An uptime at which its wait ends with this exception, as after a signal.
         self.alarm: tuple[int, Exception] | None = None
 
@@ -72,7 +67,7 @@ class Scheduler:
         #: The first exception that a thread has not caught.
         self.error: BaseException | None = None
         #: The execution that this thread worked for.
-        self.error_origin: Any = None
+        self.error_origin: Execution | None = None
         self._ready: deque[Worker] = deque()
         #: The uptime at which each parked thread wakes, and the tests that wake it sooner.
         self._deadlines: dict[Worker, int] = {}
@@ -80,12 +75,12 @@ class Scheduler:
         self._idents = itertools.count(1)
         #: Stands for the main thread while that imports the application.
         self.importer: Worker | None = None
-        self._baton = Real.allocate_lock()
+        self._baton = REAL.allocate_lock()
         self._baton.acquire()
 
     def ident(self) -> int:
         """Returns the calling thread's identifier, which is the same in every run."""
-        real: int = Real.get_ident()
+        real: int = REAL.get_ident()
         return self.current.ident if self.current and self.current.real_ident == real else real
 
     def spawn(self, body: Callable[[], object], ident: int | None = None) -> Worker:
@@ -97,13 +92,13 @@ class Scheduler:
     def caller(self) -> Worker:
         """Returns the calling thread, which is about to wait."""
         worker = self.current or self.importer
-        if worker is None or worker.real_ident != Real.get_ident():
+        if worker is None or worker.real_ident != REAL.get_ident():
             guards.refuse("the application waits in a thread that the simulation has not started")
         return worker
 
     def begin_import(self) -> None:
         self.importer = Worker(lambda: None, 0)
-        self.importer.real_ident = Real.get_ident()
+        self.importer.real_ident = REAL.get_ident()
 
     def _run_for_import(self, importer: Worker) -> None:
         """Runs threads until the import can go on. The newest run first, so that most of those that
@@ -174,15 +169,15 @@ class Scheduler:
     def hand_over(self, start_main_thread: Callable[[], object]) -> None:
         """Suspends the only thread of a fork, until a new main thread calls `run`."""
         worker = self.caller()
-        worker.native_id = Real.get_native_id()
+        worker.native_id = REAL.get_native_id()
         self.current = None
         self._ready.append(worker)
-        self._baton = Real.allocate_lock()
+        self._baton = REAL.allocate_lock()
         self._baton.acquire()
         start_main_thread()
         worker.gate.acquire()
 
-    def fail(self, error: BaseException, origin: Any) -> None:
+    def fail(self, error: BaseException, origin: Execution | None) -> None:
         if self.error is None:
             self.error, self.error_origin = error, origin
 
@@ -218,7 +213,7 @@ class Scheduler:
             if worker.real_ident:
                 worker.gate.release()
             else:
-                Real.start_thread(self._run_thread, (worker,))
+                REAL.start_thread(self._run_thread, (worker,))
             self._await_baton(worker)
         if worker.has_returned:
             self._await_exit(worker)
@@ -242,7 +237,7 @@ class Scheduler:
         return sys._current_frames().get(self.current.real_ident if self.current else 0)
 
     def _run_thread(self, worker: Worker) -> None:
-        worker.real_ident, worker.native_id = Real.get_ident(), Real.get_native_id()
+        worker.real_ident, worker.native_id = REAL.get_ident(), REAL.get_native_id()
         ORIGIN.set(worker.origin)
         try:
             worker.body()

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import ast
 import base64
+import dataclasses
 import hashlib
 import json
 import os
@@ -19,11 +20,12 @@ import sys
 import time
 import zlib
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TypedDict
 
 from .. import debugger, sources, wire
 from . import files, inputs, places
 from .inputs import RECORDER
+from .messages import CacheSetup, CheckCache, RefuseCache, Setup
 
 #: Variables that differ between commands, and that no set-up may depend on.
 _IGNORED = re.compile(r"PYTEST_.*|SPLITBRAIN_(RACE.*|SCRATCH|CACHE|FRESH)")
@@ -39,16 +41,31 @@ _RECORD_BYTES_MAX = 900_000
 _PLUGIN = f"{os.sep}pytest_splitbrain{os.sep}"
 
 
-class _Process:
-    environment = dict(os.environ)
-    folder = os.getcwd()
+@dataclasses.dataclass
+class _Beginning:
+    """The state in which the process began, and that in which its set-up did."""
+
+    environment: dict[str, str]
+    folder: str
     #: On the real clock, in seconds.
-    started_at: float
+    started_at: float = 0.0
     #: Whether splitbrain has got a key.
-    has_key = False
-    #: The state in which the set-up began.
-    warnings: set[str]
-    private_files: list[object]
+    has_key: bool = False
+    warnings: set[str] = dataclasses.field(default_factory=set)
+    private_files: list[object] = dataclasses.field(default_factory=list)
+
+
+class _Questions(TypedDict):
+    """What the set-up has asked of the machine."""
+
+    contents: list[str]
+    statuses: list[str]
+    #: What was looked for in each folder.
+    searches: dict[str, list[str]]
+    variables: list[str]
+
+
+_BEGINNING = _Beginning(dict(os.environ), os.getcwd())
 
 
 def _start_time() -> float:
@@ -80,7 +97,7 @@ def install(workspace: str) -> None:
     """Starts to record the import. It must come before the clocks become virtual."""
     if os.environ.get("SPLITBRAIN_CACHE") == "off" or debugger.IS_ENABLED:
         return
-    _Process.started_at = _start_time()
+    _BEGINNING.started_at = _start_time()
     RECORDER.gap = _unrecorded_code()
     RECORDER.skip(workspace)
     RECORDER.skip(os.environ.get("SPLITBRAIN_SCRATCH", workspace))
@@ -100,14 +117,14 @@ def _stable(environment: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def end_import() -> dict[str, str]:
-    """Returns the members for `application` in the reply to `hello`."""
-    _Process.has_key = RECORDER.is_on and "setup_cache" in wire.FEATURES
+def end_import() -> str | None:
+    """Returns the key of the set-up, if it may be cached."""
+    _BEGINNING.has_key = RECORDER.is_on and "setup_cache" in wire.FEATURES
     RECORDER.stop()
-    if not _Process.has_key:
-        return {}
-    command = [sys.executable, sys.version, sys.orig_argv, sys.path, _Process.folder]
-    return {"setup_key": _digest([command, _stable(_Process.environment), _stable(os.environ)])}
+    if not _BEGINNING.has_key:
+        return None
+    command = [sys.executable, sys.version, sys.orig_argv, sys.path, _BEGINNING.folder]
+    return _digest([command, _stable(_BEGINNING.environment), _stable(os.environ)])
 
 
 def _content_of(path: str) -> str | None:
@@ -129,7 +146,7 @@ def _matching(names: list[str], sought: set[str]) -> list[str]:
 
 
 def _digest_answers(
-    questions: dict[str, Any],
+    questions: _Questions,
     status_of: Callable[[str], object],
     listing_of: Callable[[str], list[str]],
 ) -> str:
@@ -139,30 +156,29 @@ def _digest_answers(
             [_content_of(path) for path in questions["contents"]],
             [status_of(path) for path in questions["statuses"]],
             [_matching(listing_of(folder), set(sought)) for folder, sought in searches],
-            [_Process.environment.get(name) for name in questions["variables"]],
+            [_BEGINNING.environment.get(name) for name in questions["variables"]],
         ]
     )
 
 
-def check(event: dict[str, Any]) -> list[dict[str, str]]:
-    """Returns the reply to `check_cache`."""
-    code, _, record = event["inputs"].partition(" ")
+def is_current(event: CheckCache) -> bool:
+    """Returns whether the inputs of a cached database are unchanged."""
+    code, _, record = event.inputs.partition(" ")
     # Another version of this file may have written another format.
     if RECORDER.gap is not None or code != _content_of(__file__):
-        return []
+        return False
     questions, answers = json.loads(zlib.decompress(base64.b64decode(record)))
-    is_current = _digest_answers(questions, inputs.status_of, inputs.listing_of) == answers
-    return [{"do": "use_cache"}] if is_current else []
+    return bool(_digest_answers(questions, inputs.status_of, inputs.listing_of) == answers)
 
 
 def _private_files() -> list[object]:
     return [*os.walk(files.TEMPORARY), *os.walk(files.MEDIA)]
 
 
-def begin_setup(event: dict[str, Any]) -> None:
-    if _Process.has_key and not event.get("fixtures"):
-        _Process.warnings = set(wire._warned)
-        _Process.private_files = _private_files()
+def begin_setup(event: Setup) -> None:
+    if _BEGINNING.has_key and not event.fixtures:
+        _BEGINNING.warnings = set(wire._warned)
+        _BEGINNING.private_files = _private_files()
         RECORDER.start()
 
 
@@ -170,26 +186,26 @@ def _obstacle(has_warnings: bool) -> str | None:
     """Says why the database is not all that the set-up leaves, or not a function of the record."""
     if RECORDER.gap is not None:
         return RECORDER.gap
-    if _private_files() != _Process.private_files:
+    if _private_files() != _BEGINNING.private_files:
         return "it leaves files in the temporary folder or the media folder"
     if RECORDER.written:
         return f"it writes {min(RECORDER.written)}"
-    if has_warnings or wire._warned != _Process.warnings:
+    if has_warnings or wire._warned != _BEGINNING.warnings:
         return "it gives a warning"
     for path in sorted(RECORDER.read):
         if os.path.isfile(path):
-            if _Process.started_at <= os.stat(path).st_ctime:
+            if _BEGINNING.started_at <= os.stat(path).st_ctime:
                 return f"{path} has changed since the program started"
         elif os.path.exists(path) and not os.path.isdir(path):
             return f"it reads {path}, which is no regular file"
     return None
 
 
-def end_setup(add_effect: Callable[[dict[str, Any]], None], has_warnings: bool) -> None:
+def end_setup(has_warnings: bool) -> CacheSetup | RefuseCache | None:
     if not RECORDER.is_on:
-        return
+        return None
     RECORDER.stop()
-    questions = {
+    questions: _Questions = {
         "contents": sorted(RECORDER.read),
         "statuses": sorted(RECORDER.statuses),
         "searches": {folder: sorted(sought) for folder, sought in RECORDER.sought.items()},
@@ -203,6 +219,5 @@ def end_setup(add_effect: Callable[[dict[str, Any]], None], has_warnings: bool) 
     # This follows the digest, so that it also notices an edit during that.
     reason = _obstacle(has_warnings)
     if reason is None and len(record) <= _RECORD_BYTES_MAX:
-        add_effect({"do": "cache_setup", "inputs": f"{_content_of(__file__)} {record}"})
-    else:
-        add_effect({"do": "refuse_cache", "reason": reason or "it reads too many files"})
+        return CacheSetup(f"{_content_of(__file__)} {record}")
+    return RefuseCache(reason or "it reads too many files")

@@ -21,11 +21,11 @@ from typing import Any
 
 from .. import clocks, patching
 from . import polling
-from .database import Listener
 from .errors import reason_of
-from .models import Correction, Models
-from .processes import Identity
-from .scheduler import ORIGIN, SCHEDULER, Real, Worker, deadline_after, has_passed
+from .handlers import Execution
+from .models import Correction
+from .scheduler import ORIGIN, SCHEDULER, Worker, deadline_after, has_passed
+from .state import PROCESS, REAL
 
 #: The virtual time of `sleep(0)`, so that a loop around it lets time pass.
 YIELD_SECONDS = 0.0001
@@ -83,12 +83,12 @@ def _in_own_context(thread: Any) -> patching.Function:
     if context is None and getattr(sys.flags, "thread_inherit_context", False):
         context = contextvars.copy_context()
 
-    def run_for(origin: object) -> None:
+    def run_for(origin: Execution | None) -> None:
         ORIGIN.set(origin)
         thread.run()
 
     def run() -> None:
-        if Models.has(Correction.THREAD_CONTEXT) and context is not None:
+        if PROCESS.has(Correction.THREAD_CONTEXT) and context is not None:
             context.run(run_for, ORIGIN.get())
         else:
             thread.run()
@@ -98,7 +98,7 @@ def _in_own_context(thread: Any) -> patching.Function:
 
 def _call_excepthook(thread: threading.Thread, error: Exception) -> None:
     is_replaced = threading.excepthook is not threading.__excepthook__
-    if is_replaced and Models.has(Correction.THREAD_EXCEPTHOOK):
+    if is_replaced and PROCESS.has(Correction.THREAD_EXCEPTHOOK):
         arguments = (type(error), error, error.__traceback__, thread)
         threading.excepthook(threading.ExceptHookArgs(arguments))
 
@@ -112,7 +112,7 @@ def _start(thread: Any, ident: int | None = None) -> None:
 
     def body() -> None:
         active[thread._ident] = thread
-        losses_before = Listener.losses
+        losses_before = PROCESS.losses
         try:
             run()
         except SystemExit:
@@ -158,7 +158,7 @@ def _start_function(function: patching.Function, args: Any, options: Any = None)
 
 
 def _native_id() -> int:
-    return Identity.pid + (SCHEDULER.current.ident if SCHEDULER.current else 0)
+    return PROCESS.pid + (SCHEDULER.current.ident if SCHEDULER.current else 0)
 
 
 _import_sleeps = itertools.count()
@@ -231,9 +231,9 @@ def _count_polls(kind: type, name: str, would_wait: Callable[[Any], bool]) -> No
 
 def install() -> None:
     real_lock = threading.Lock
-    Real.allocate_lock = patching.redirect(_thread.allocate_lock, Lock)
-    Real.get_ident = patching.redirect(_thread.get_ident, SCHEDULER.ident)
-    Real.start_thread = patching.redirect(_thread.start_new_thread, _start_function)
+    REAL.allocate_lock = patching.redirect(_thread.allocate_lock, Lock)
+    REAL.get_ident = patching.redirect(_thread.get_ident, SCHEDULER.ident)
+    REAL.start_thread = patching.redirect(_thread.start_new_thread, _start_function)
     patching.rebind(
         {
             real_lock: Lock,
@@ -251,4 +251,4 @@ def install() -> None:
     _count_polls(queue.Queue, "empty", lambda one: not one._qsize())
     _count_polls(threading.Semaphore, "acquire", lambda one: one._value == 0)
     _count_polls(threading.Event, "is_set", lambda one: not one._flag)
-    Real.get_native_id = patching.redirect(_thread.get_native_id, _native_id)
+    REAL.get_native_id = patching.redirect(_thread.get_native_id, _native_id)

@@ -20,6 +20,8 @@ import uuid
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from .state import PROCESS
+
 #: Further leaves, and longer texts and names, are compared by their digest.
 _LEAVES_MAX = 200
 _TEXT_LENGTH_MAX = 1000
@@ -28,7 +30,7 @@ _DEPTH_MAX = 12
 _PRINTABLE = (datetime.date, datetime.time, datetime.timedelta, decimal.Decimal, uuid.UUID)
 
 
-def _has_base(value: object, *names: str) -> bool:
+def has_base(value: object, *names: str) -> bool:
     return any(base.__name__ in names for base in type(value).__mro__)
 
 
@@ -37,7 +39,7 @@ def plain(value: Any, *, has_rows: bool = False, parents: tuple[Any, ...] = ()) 
     anyway, unless `has_rows` says that the value is a stored copy, all of whose data counts."""
     inner = functools.partial(plain, has_rows=has_rows, parents=(*parents, value))
     is_cycle = any(one is value for one in parents)
-    if _has_base(value, "NonCallableMock") or is_cycle or len(parents) == _DEPTH_MAX:
+    if has_base(value, "NonCallableMock") or is_cycle or len(parents) == _DEPTH_MAX:
         return type(value).__name__
     if isinstance(value, enum.Enum):
         return inner(value.value)
@@ -45,13 +47,13 @@ def plain(value: Any, *, has_rows: bool = False, parents: tuple[Any, ...] = ()) 
         return value
     if isinstance(value, bytes | bytearray):
         return value.decode(errors="backslashreplace")
-    if isinstance(value, (*_PRINTABLE, os.PathLike)) or _has_base(value, "Promise"):
+    if isinstance(value, (*_PRINTABLE, os.PathLike)) or has_base(value, "Promise"):
         return str(value)
     if isinstance(value, Mapping):
         return {str(inner(key)): inner(one) for key, one in value.items()}
     if isinstance(value, set | frozenset):
         return sorted((inner(one) for one in value), key=repr)
-    if isinstance(value, list | tuple | collections.deque) or _has_base(
+    if isinstance(value, list | tuple | collections.deque) or has_base(
         value, "QuerySet", "Row", "Record"
     ):
         return [inner(one) for one in value]
@@ -63,20 +65,17 @@ def _contents(value: Any, has_rows: bool) -> Any:
     if _is_response(value):
         return dict(zip(("status", "redirect", "body"), read_result(value), strict=True))
     row = {name: one for name, one in attributes.items() if not name.startswith("_")}
-    if "_sa_instance_state" in attributes:
-        return {
-            type(value).__name__: row if has_rows else attributes["_sa_instance_state"].identity
-        }
-    if _has_base(value, "Model") and hasattr(value, "pk"):
-        return {type(value).__name__: row if has_rows else value.pk}
+    for read in PROCESS.libraries.object_readers:
+        if (stored := read(value)) is not None:
+            return {type(value).__name__: row if has_rows else stored.key}
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if _has_base(value, "BaseModel", "SimpleNamespace"):
+    if has_base(value, "BaseModel", "SimpleNamespace"):
         return attributes
     if has_rows and not callable(value):
         slots = [name for base in type(value).__mro__ for name in getattr(base, "__slots__", ())]
-        stored = {name: getattr(value, name, None) for name in slots if not name.startswith("__")}
-        return {type(value).__name__: {**attributes, **stored}}
+        in_slots = {name: getattr(value, name, None) for name in slots if not name.startswith("__")}
+        return {type(value).__name__: {**attributes, **in_slots}}
     return type(value).__name__
 
 

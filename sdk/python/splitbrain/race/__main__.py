@@ -1,4 +1,4 @@
-"""Starts one process of the program. The plugin runs this file by its path."""
+"""Starts one process of the program. The launcher runs this file by its path."""
 
 import os
 import sys
@@ -15,7 +15,7 @@ def main() -> None:
     from splitbrain.race import relay
 
     assert wire.WIRE is not None, "splitbrain starts this program"
-    if os.path.exists(relay.ADDRESS):
+    if os.path.exists(relay.address()):
         relay.serve(wire.WIRE)
     else:
         from splitbrain.race import program

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import ast
-import contextlib
 import functools
 import gc
 import inspect
-import json
 import linecache
 import re
 import sys
@@ -15,55 +13,56 @@ from collections.abc import Callable, Iterable
 from types import FrameType
 from typing import Any, NoReturn
 
-from ..app import django_project, places
-from ..app.redis import clients as redis_clients
+from ..app import places
+from ..app.redis import links
 from ..app.scheduler import SCHEDULER, deadline_after
-from . import drivers, executions, freezing, objects, plugin, resources, scenario, tasks
+from . import databases, executions, freezing, objects, resources, scenario
 from .checking import Check
-from .host import Host, reject
+from .host import reject
+from .state import TEST
 
 ACTORS_MAX = 12
 
 
 class Race:
-    def __init__(self, test: Callable[..., Any]) -> None:
+    def __init__(self, test: Callable[..., object]) -> None:
         self._test = inspect.unwrap(test).__code__
 
     def __call__(
         self,
-        *actors: Callable[[], Any],
+        *actors: Callable[[], object],
         ignore: Iterable[str] = (),
         allow: Iterable[str] = (),
-        check: Callable[..., Any] | None = None,
+        check: Callable[..., object] | None = None,
         crashes: str = "warn",
     ) -> NoReturn:
         self._check_position(sys._getframe(1))
         named = _name(actors)
         if crashes not in ("warn", "fail", "off"):
             reject(f'`crashes` is {crashes!r}, and must be "warn", "fail" or "off"')
-        jobs = tasks.name_jobs()
+        tasks = TEST.libraries.tasks
+        jobs = {} if tasks is None else tasks.name_jobs()
         settings = scenario.Settings(
             _texts("ignore", ignore),
             _texts("allow", allow),
             crashes,
             check is not None,
-            redis_clients.prepare(),
+            links.prepare(),
         )
         final_check = None if check is None else Check(check)
 
         # The other threads run until they wait, and closed connections are noticed.
         SCHEDULER.park(deadline_after(0.001))
         _check_database(settings.has_redis)
-        if plugin.TEST["has_django"]:
-            # A test that needs a broken URL or middleware meets the error itself.
-            with contextlib.suppress(Exception):
-                django_project._warm_up()
+        for prepare in TEST.libraries.before_freezing:
+            prepare()
         loaded = objects.Loaded(named, check)
-        drivers.Databases.is_final = True
+        TEST.is_frozen = True
         snapshot = resources.Snapshot(gc.get_objects())
 
-        plugin.write("race.ron", scenario.write(plugin.TEST["names"][-1], named, jobs, settings))
-        plugin.write("call.json", json.dumps({"lost_threads": snapshot.lost}))
+        title = TEST.description.names[-1]
+        TEST.folder.write_scenario(scenario.write(title, named, jobs, settings))
+        TEST.folder.note_lost_threads(snapshot.lost)
         freezing.freeze(snapshot)
         executions.Executor(named, final_check, loaded, snapshot).serve()
 
@@ -118,11 +117,11 @@ def _asserts(items: list[ast.withitem]) -> bool:
     return any(re.search("raises|warns|assert", name) for name in names)
 
 
-def _name(actors: tuple[Callable[[], Any], ...]) -> dict[str, Callable[[], Any]]:
+def _name(actors: tuple[Callable[[], object], ...]) -> dict[str, Callable[[], object]]:
     if not 1 <= len(actors) <= ACTORS_MAX:
         reject(f"`race` has {len(actors)} actors, and takes 1 to {ACTORS_MAX}")
 
-    named: dict[str, Callable[[], Any]] = {}
+    named: dict[str, Callable[[], object]] = {}
     for number, actor in enumerate(actors, 1):
         try:
             inspect.signature(actor, follow_wrapped=False).bind()
@@ -140,22 +139,24 @@ def _name(actors: tuple[Callable[[], Any], ...]) -> dict[str, Callable[[], Any]]
     return named
 
 
-def _texts(parameter: str, given: Any) -> list[str]:
-    is_one = isinstance(given, str) or not isinstance(given, Iterable)
-    texts = [given] if is_one else list(given)
-    for one in texts:
+def _texts(parameter: str, given: object) -> list[str]:
+    items = given if isinstance(given, Iterable) and not isinstance(given, str) else [given]
+    texts = []
+    for one in items:
         if not isinstance(one, str):
             reject(f"`{parameter}` has {one!r}, and takes only strings, as a finding prints them")
+        texts.append(one)
     return texts
 
 
 def _check_database(has_redis: bool) -> None:
-    if not drivers.Databases.has_connected and not has_redis:
+    if not TEST.database.has_connected and not has_redis:
         reject(
             "no fixture has connected to PostgreSQL, and the database of `race` starts empty: "
-            f"create the tables in a fixture or with pytest-django, and {drivers.POSTGRESQL_ADVICE}"
+            "create the tables in a fixture or with pytest-django, and "
+            + databases.POSTGRESQL_ADVICE
         )
-    write = Host.own.listener.uncommitted_write() or objects.pending_write()
+    write = objects.uncommitted_write()
     if write is not None:
         reject(
             f"a fixture's {write} is not committed, so no actor would see it: commit it before "

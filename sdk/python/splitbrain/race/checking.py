@@ -13,25 +13,15 @@ import inspect
 import json
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Any, NoReturn
 
 from ..app import files
 from .host import reject
+from .state import TEST
 
 _RECORD = files.shared("record")
 _CONTAINERS = (list, dict, set, collections.deque)
-#: The attributes in which mocking libraries record calls, by their module and class.
-_RECORDS_OF_MOCKS = {
-    ("unittest.mock", "NonCallableMock"): "called call_count call_args call_args_list mock_calls",
-    ("unittest.mock", "AsyncMockMixin"): "await_count await_args await_args_list",
-    ("responses", "RequestsMock"): "calls",
-    ("responses", "BaseResponse"): "calls call_count",
-    ("requests_mock.adapter", "_RequestHistoryTracker"): "called call_count last_request",
-    ("respx.models", "Route"): "called call_count",
-}
-#: The functions in which a mock records a call of the check itself.
-_RECORDERS = ("_increment_mock_call", "_execute_mock_call", "_on_request")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -61,34 +51,29 @@ def recorded() -> dict[object, Answer | Effect]:
         return {key: (Answer if "actor" in one else Effect)(**one) for key, one in entries}
 
 
-def _refuse(what: str) -> NoReturn:
+def refuse_read(what: str) -> NoReturn:
     reject(
         f"`check` reads {what}, but each actor changes only its own process's copy: use the "
         "database, or the arguments of `check(answers, effects)`"
     )
 
 
-class _Outbox:
-    def _read(self, *_arguments: object) -> NoReturn:
-        _refuse("`mail.outbox`")
-
-    __len__ = __iter__ = __getitem__ = __eq__ = __getattr__ = _read
-
-
-def _hide(kind: type, name: str) -> None:
+def hide_property(kind: type, name: str, recorders: Container[str]) -> None:
+    """Refuses to read a mock's record of its calls. `recorders` has the functions in which the
+    mock records a call of the check itself."""
     original = vars(kind).get(name)
     if not isinstance(original, property):
         return
 
-    def read(mock: object) -> Any:
-        if sys._getframe(1).f_code.co_name not in _RECORDERS:
-            _refuse(f"a mock's `{name}`")
+    def read(mock: object) -> object:
+        if sys._getframe(1).f_code.co_name not in recorders:
+            refuse_read(f"a mock's `{name}`")
         return original.__get__(mock)
 
     setattr(kind, name, property(read, original.fset))
 
 
-def _state(value: Any, depth: int = 0) -> Any:
+def _state(value: Any, depth: int = 0) -> object:
     """Summarizes a variable, so that an appended item or an incremented counter shows."""
     if type(value) in (bool, int, float, str):
         return value
@@ -97,14 +82,14 @@ def _state(value: Any, depth: int = 0) -> Any:
         return [_state(one, depth + 1) for one in items] if depth < 2 else len(value)
     # The check loads the objects of mappers again.
     attributes = {} if depth or inspect.ismodule(value) else getattr(value, "__dict__", {})
-    if attributes.keys() & {"_state", "_sa_instance_state", "_mock_name"}:
+    if attributes.keys() & TEST.libraries.marker_attributes:
         return None
     public = {name: _state(one, 2) for name, one in attributes.items() if not name.startswith("_")}
     return {name: state for name, state in public.items() if isinstance(state, int)}
 
 
 class Check:
-    def __init__(self, function: Callable[..., Any]) -> None:
+    def __init__(self, function: Callable[..., object]) -> None:
         self._function = function
         counts = [count for count in (0, 2) if self._accepts(count)]
         if not counts:
@@ -118,7 +103,7 @@ class Check:
             return True
         return False
 
-    def _read_variables(self) -> dict[str, Any]:
+    def _read_variables(self) -> dict[str, object]:
         if not inspect.isfunction(self._function):
             return {}
         found = inspect.getclosurevars(self._function)
@@ -128,14 +113,11 @@ class Check:
         """Call it after an actor or a task, in its fork."""
         for name, state in self._read_variables().items():
             if state != self._variables.get(name):
-                _refuse(f"the variable `{name}`")
+                refuse_read(f"the variable `{name}`")
 
-    def run(self) -> Any:
-        if (mail := sys.modules.get("django.core.mail")) is not None:
-            vars(mail)["outbox"] = _Outbox()
-        for (module, kind), names in _RECORDS_OF_MOCKS.items():
-            for name in names.split():
-                _hide(getattr(sys.modules.get(module), kind, object), name)
+    def run(self) -> object:
+        for hide_record in TEST.libraries.before_check:
+            hide_record()
 
         if not self._takes_record:
             return self._function()

@@ -16,11 +16,12 @@ import select
 import socket
 import struct
 from collections.abc import Iterator
-from typing import Any
 
 from ..app import database, forks
+from ..app.messages import DatabaseAnswer, DatabaseClose, DatabaseSend
+from ..app.state import PROCESS
 from ..wire import Effects
-from . import drivers, resources
+from . import databases, resources
 
 _SETTING = re.compile(
     rb"\s*(SET\s+(?!LOCAL\b|TRANSACTION\b|CONSTRAINTS\b)|RESET\s|(UN)?LISTEN\s"
@@ -53,7 +54,7 @@ def _without_database_command(kind: bytes, body: bytes) -> bytes:
     if command is None:
         return body
     if command[1].upper() == b"CREATE":
-        drivers.note_creation(command[2].decode().strip('"'))
+        databases.note_creation(command[2].decode().strip('"'))
     return body[:start] + b"UNLISTEN splitbrain" + body[body.index(b"\0", start) :]
 
 
@@ -75,7 +76,7 @@ class Session:
     is_lost: bool = False
     lost_statements: set[bytes] = dataclasses.field(default_factory=set)
     #: The effects to send, each with whether the driver must not see its answer.
-    queue: list[tuple[dict[str, Any], bool]] = dataclasses.field(default_factory=list)
+    queue: list[tuple[DatabaseSend, bool]] = dataclasses.field(default_factory=list)
     is_restoring: bool = False
     sent: bytearray = dataclasses.field(default_factory=bytearray)
     received: bytearray = dataclasses.field(default_factory=bytearray)
@@ -154,8 +155,6 @@ class Listener(database.Listener):
     def __init__(self, folder: str, effects: Effects) -> None:
         super().__init__(folder, effects)
         self.sessions: dict[int, Session] = {}
-        #: The execution that all threads work for.
-        self.task: int | None = None
         #: What stories show instead of a line, for a statement that is not the application's.
         self.label: str | None = None
 
@@ -166,18 +165,18 @@ class Listener(database.Listener):
         """Ends the open transactions, as the end of a real request closes its session."""
         for number, session in self.sessions.items():
             if session.is_in_transaction and not session.is_lost and not session.is_waiting:
-                super().send({"do": "database_close", "connection": number})
+                super().send(DatabaseClose(number))
                 session.lose()
 
-    def send(self, effect: dict[str, Any]) -> None:
-        number = effect["connection"]
-        if effect["do"] == "database_close":
+    def send(self, effect: DatabaseSend | DatabaseClose) -> None:
+        number = effect.connection
+        if isinstance(effect, DatabaseClose):
             self.sessions.pop(number, None)
             super().send(effect)
             return
 
-        effect.update(task=self.task, place=self.label or effect["place"])
-        data = bytes.fromhex(effect["data"])
+        effect.task, effect.place = PROCESS.only_task, self.label or effect.place
+        data = bytes.fromhex(effect.data)
         if number not in self.sessions:
             self.sessions[number] = Session(data)
             super().send(effect)
@@ -185,8 +184,8 @@ class Listener(database.Listener):
 
         session = self.sessions[number]
         restoring, data = session.read_request(data)
-        session.queue += [({**effect, "data": one.hex()}, True) for one in restoring]
-        session.queue.append(({**effect, "data": data.hex()}, False))
+        session.queue += [(dataclasses.replace(effect, data=one.hex()), True) for one in restoring]
+        session.queue.append((dataclasses.replace(effect, data=data.hex()), False))
         self._flush(session)
 
     def _flush(self, session: Session) -> None:
@@ -194,15 +193,15 @@ class Listener(database.Listener):
             effect, session.is_restoring = session.queue.pop(0)
             super().send(effect)
 
-    def deliver(self, event: dict[str, Any]) -> None:
-        session = self.sessions.get(event["connection"])
-        if session is not None and session.is_restoring and not event["closed"]:
+    def deliver(self, answer: DatabaseAnswer) -> None:
+        session = self.sessions.get(answer.connection)
+        if session is not None and session.is_restoring and not answer.closed:
             session.is_restoring = False
             self._flush(session)
             return
         if session is not None:
-            session.read_answer(bytes.fromhex(event["data"]))
-        super().deliver(event)
+            session.read_answer(bytes.fromhex(answer.data))
+        super().deliver(answer)
 
     def by_descriptor(self) -> dict[int, Session]:
         """Returns each session under the descriptor that its driver holds."""

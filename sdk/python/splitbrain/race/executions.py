@@ -7,14 +7,15 @@ import dataclasses
 import inspect
 import traceback
 from collections.abc import Callable, Mapping
-from typing import Any, NoReturn
+from typing import NoReturn
 
 from .. import runtime, wire
 from ..app import errors, forks, places, values
-from ..app.handlers import Context
+from ..app.handlers import Execution
 from ..app.scheduler import SCHEDULER, deadline_after
-from . import checking, objects, resources, scenario, tasks
-from .host import Host, reject
+from . import checking, objects, resources, scenario
+from .host import reject
+from .state import TEST
 
 ROLLBACK_ADVICE = (
     "A fixture that rolls each test back must use plain sessions here, since `race` discards its "
@@ -28,7 +29,7 @@ _MESSAGE_LENGTH_MAX = 300
 
 @dataclasses.dataclass
 class _Ending:
-    fields: dict[str, Any] = dataclasses.field(default_factory=dict)
+    fields: Mapping[str, object] = dataclasses.field(default_factory=dict)
     #: None for a success.
     reason: str | None = None
     has_raised: bool = False
@@ -46,7 +47,7 @@ def _returned(answer: checking.Answer, location: str | None) -> _Ending:
 
 
 def _raised(error: BaseException) -> _Ending:
-    while len(members := errors._members(error)) == 1:
+    while len(members := errors.members_of(error)) == 1:
         error = members[0]
     objects.explain(error)
     print(runtime._failure(error)["traceback"], end="")
@@ -54,40 +55,39 @@ def _raised(error: BaseException) -> _Ending:
     name = type(error).__name__
     summary = f"{name}: {error}".removesuffix(": ").splitlines()[0][:_MESSAGE_LENGTH_MAX]
     place = places.innermost_line(reversed(list(traceback.walk_tb(error.__traceback__))))
-    sqlstate = next(filter(None, map(errors._sqlstate, errors._chain(error))), None)
+    sqlstate = errors.first_sqlstate(error)
     fields = {"race.exception": f"{summary} [{place}]" if place else summary, "sqlstate": sqlstate}
     return _Ending(fields, name, has_raised=True)
 
 
 @dataclasses.dataclass
 class Executor:
-    actors: Mapping[str, Callable[[], Any]]
+    actors: Mapping[str, Callable[[], object]]
     check: checking.Check | None
     loaded: objects.Loaded
     snapshot: resources.Snapshot
 
     def serve(self) -> NoReturn:
-        host = Host.own
+        host = TEST.host
         while True:
-            context = host.next_execution()
-            host.watcher.begin(context)
-            ending = self._execute(context)
-            host.watcher.end(context)
+            handler, execution = host.next_execution()
+            host.watcher.begin(execution)
+            ending = self._execute(handler, execution)
+            host.watcher.end(execution)
             host.listener.roll_back()
-            members = {"reason": ending.reason, "raised": ending.has_raised}
-            host.add(context._effect("end", ending.fields, **members))
+            execution.end(ending.fields, ending.reason, ending.has_raised)
 
-    def _execute(self, context: Context) -> _Ending:
-        handler: str = context._start["handler"]
+    def _execute(self, handler: str, execution: Execution) -> _Ending:
         service, name = handler.split(".")
-        Host.observed = None if handler == scenario.CHECK else context
+        TEST.observed = None if handler == scenario.CHECK else execution
         earlier_work = self._background_work()
         try:
             if service == scenario.ACTORS:
-                ending = self._act(name, context)
+                ending = self._act(name, execution)
             elif service == scenario.WORKERS:
                 self.loaded.reload(handler, self._complete)
-                tasks.run(context)
+                assert TEST.libraries.tasks is not None, "only a task queue has jobs"
+                TEST.libraries.tasks.run(execution)
                 ending = _Ending()
             else:
                 assert self.check is not None
@@ -98,9 +98,9 @@ class Executor:
             ending = _raised(error)
 
         self._await_background(earlier_work)
-        if self.check is not None and Host.observed is not None:
+        if self.check is not None and TEST.observed is not None:
             self.check.verify_variables()
-        write = Host.own.listener.uncommitted_write() or objects.pending_write()
+        write = objects.uncommitted_write()
         if write is not None and ending.reason is None:
             reject(
                 f"{name} has returned, but its {write} is not committed, so no other actor would "
@@ -108,8 +108,8 @@ class Executor:
             )
         return ending
 
-    def _act(self, name: str, context: Context) -> _Ending:
-        request = context.fields["request"]
+    def _act(self, name: str, execution: Execution) -> _Ending:
+        request = execution.fields["request"]
         checking.record(request, checking.Answer(name, error="crash"))
         try:
             if not self.loaded.reload(name, self._complete):
@@ -123,7 +123,7 @@ class Executor:
         checking.record(request, answer)
         return _returned(answer, location)
 
-    def _complete(self, result: Any) -> Any:
+    def _complete(self, result: object) -> object:
         if not inspect.isawaitable(result):
             return result
         if self.snapshot.own_loop is None:

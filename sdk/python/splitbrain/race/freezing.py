@@ -15,26 +15,44 @@ import os
 import shutil
 import socket
 import traceback
-from typing import Any, BinaryIO
+from typing import IO, NamedTuple
 
 from .. import debugger, wire
-from ..app import files, processes, server
-from ..app.handlers import context
-from ..app.scheduler import SCHEDULER, Real
+from ..app import files, messages, server
+from ..app.handlers import current_execution
+from ..app.messages import Boot, Event
+from ..app.scheduler import SCHEDULER
+from ..app.state import REAL
 from ..isolation import Sandbox
-from . import plugin, relay, resources
-from .host import Host, halt
+from . import relay, resources
+from .host import halt
+from .state import TEST
 
-#: A run, by the process of its relay and its number there.
-_RunId = tuple[int, int]
+
+class _RunId(NamedTuple):
+    #: The process of its relay, and its number there.
+    relay: int
+    number: int | None
+
+
+class _Birth(NamedTuple):
+    """What a new fork starts with."""
+
+    boot: Boot
+    #: The process group of its relay.
+    group: int
+    #: The folder of its socket.
+    folder: str
+    run_files: files.Run
+    lines: IO[bytes]
 
 
 def freeze(snapshot: resources.Snapshot) -> None:
     """Ends the set-up. It returns only in the forks, once each has booted."""
-    sessions = Host.own.listener.by_descriptor()
+    sessions = TEST.host.listener.by_descriptor()
     sockets = resources.sockets()
     door = socket.socket(socket.AF_UNIX)
-    door.bind(relay.ADDRESS)
+    door.bind(relay.address())
     door.listen(socket.SOMAXCONN)
 
     sandbox = Sandbox.current
@@ -44,7 +62,7 @@ def freeze(snapshot: resources.Snapshot) -> None:
         os.waitpid(intermediate, 0)
         door.close()
         Sandbox.current = sandbox
-        Host.own.add(context()._effect("end", {}, reason=None))
+        current_execution().end({}, None)
         halt()
     if os.fork() != 0:
         os._exit(0)
@@ -53,20 +71,21 @@ def freeze(snapshot: resources.Snapshot) -> None:
         # The fork has freed the variables of the other threads, and with them their connections.
         remaining = dict(resources.sockets().items() & sockets.items())
         old_files = os.path.realpath(files.TEMPORARY)
-        boot, run_files, lines = _Frozen(door).fork_on_request()
+        boot, group, folder, run_files, lines = _Frozen(door).fork_on_request()
 
-        # Splitbrain times and ends a program by its process group.
-        ctypes.CDLL(None).setpgid(0, boot["group"])
-        Host.own.boot(boot, boot["folder"])
+        ctypes.CDLL(None).setpgid(0, group)
+        TEST.host.boot(boot, folder)
         for descriptor in filter(remaining.__contains__, sessions):
-            Host.own.listener.adopt(descriptor, sessions[descriptor])
-        run_files.enter(boot["seed"])
+            TEST.host.listener.adopt(descriptor, sessions[descriptor])
+        run_files.enter(boot.seed)
         resources.reopen_files((old_files, files.TEMPORARY))
         snapshot.restore()
     except BaseException:
-        plugin.stop("error", f"the test's process cannot be forked\n\n{traceback.format_exc()}")
+        TEST.folder.stop(
+            "error", f"the test's process cannot be forked\n\n{traceback.format_exc()}"
+        )
         os._exit(1)
-    SCHEDULER.hand_over(lambda: Real.start_thread(_answer_all, (boot, lines, sandbox.uptime)))
+    SCHEDULER.hand_over(lambda: REAL.start_thread(_answer_all, (boot, lines, sandbox.uptime)))
 
 
 class _Frozen:
@@ -80,43 +99,54 @@ class _Frozen:
         self._forks: dict[int, str] = {}
         self._count = 0
 
-    def fork_on_request(self) -> tuple[dict[str, Any], files.Run, Any]:
+    def fork_on_request(self) -> _Birth:
         gc.freeze()
         while True:
             with self._door.accept()[0] as channel:
-                lines = channel.makefile("rwb")
+                lines: IO[bytes] = channel.makefile("rwb")  # type: ignore[assignment]
             if not (line := lines.readline()):
                 continue
-            boot = wire.decode(line.decode())
+            data = wire.decode(line.decode())
             self._reap()
-            if boot["on"] == "exit":
-                self._store.keep_only([])
-                self._reap()
-                lines.write(b"%d\n" % processes.Real.getpid())
-                lines.flush()
-                os._exit(0)
+            if data == relay.EXIT:
+                self._exit(lines)
 
-            run = (boot["relay"], boot["run"])
-            run_files = self._prepare(run, boot)
+            boot = messages.read_event(data)
+            assert isinstance(boot, Boot), "a relay connects only for a boot"
+            sender: relay.Sender = data["relay"]
+            run = _RunId(sender["pid"], boot.run)
+            self._note_start(run, boot)
+            folder, run_files = self._new_folder(), self._files_of(run, sender)
             if (pid := os.fork()) == 0:
                 self._door.close()
                 debugger.Breakpoints.are_active = run == self._debugged
-                return boot, run_files, lines
-            self._forks[pid] = boot["folder"]
+                return _Birth(boot, sender["group"], folder, run_files, lines)
+            self._forks[pid] = folder
             lines.close()
 
-    def _prepare(self, run: _RunId, boot: dict[str, Any]) -> files.Run:
+    def _exit(self, lines: IO[bytes]) -> None:
+        self._store.keep_only([])
+        self._reap()
+        lines.write(b"%d\n" % REAL.getpid())
+        lines.flush()
+        os._exit(0)
+
+    def _note_start(self, run: _RunId, boot: Boot) -> None:
         if run not in self._started:
             self._started.add(run)
-            plugin.write("runs.json", str(len(self._started)))
-        if self._debugged is None and boot.get("schedule") == "concurrent":
+            TEST.folder.note_runs(len(self._started))
+        if self._debugged is None and boot.schedule == "concurrent":
             self._debugged = run
 
+    def _new_folder(self) -> str:
         self._count += 1
-        boot["folder"] = f"{self._store.folder}/fork-{self._count}"
-        os.mkdir(boot["folder"])
+        folder = f"{self._store.folder}/fork-{self._count}"
+        os.mkdir(folder)
+        return folder
 
-        self._live_runs[boot["relay"]] = [(boot["relay"], one) for one in boot["live_runs"]]
+    def _files_of(self, run: _RunId, sender: relay.Sender) -> files.Run:
+        """Also removes the files of the relay's runs that have ended."""
+        self._live_runs[run.relay] = [_RunId(run.relay, one) for one in sender["live_runs"]]
         self._store.keep_only(one for runs in self._live_runs.values() for one in runs)
         return self._store.run(run)
 
@@ -125,20 +155,20 @@ class _Frozen:
             shutil.rmtree(self._forks.pop(pid), ignore_errors=True)
 
 
-def _answer_all(boot: dict[str, Any], lines: BinaryIO, uptime: int) -> None:
-    event = boot
+def _answer_all(boot: Boot, lines: IO[bytes], uptime: int) -> None:
+    event: Event = boot
     try:
         with contextlib.suppress(ConnectionError):
             while True:
                 # The monotonic clock continues from the fixtures.
-                event["uptime"] += uptime
-                lines.write(Host.own.answer(event).encode(errors="replace") + b"\n")
+                event.uptime += uptime
+                lines.write(TEST.host.answer(event).encode(errors="replace") + b"\n")
                 lines.flush()
                 if not (line := lines.readline()):
                     break
-                event = wire.decode(line.decode())
-        for warning in Host.own.watcher.warnings():
+                event = messages.read_event(wire.decode(line.decode()))
+        for warning in TEST.host.watcher.warnings():
             wire.warn(warning)
     except BaseException:
-        plugin.stop("error", traceback.format_exc())
+        TEST.folder.stop("error", traceback.format_exc())
     os._exit(0)

@@ -5,18 +5,23 @@ from __future__ import annotations
 import collections
 import contextlib
 import sys
+import threading
 import traceback
 from collections.abc import Mapping
-from typing import Any, ClassVar, NoReturn
+from typing import NoReturn
 
-from .. import guards, runtime, sources
+from .. import debugger, guards, runtime, sources
 from ..app import places
-from ..app.handlers import Context
+from ..app.handlers import Execution
 from ..app.instance import Instance
-from ..app.redis import links
+from ..app.messages import Access, AccessKind, Boot, Event, Start
 from ..app.scheduler import ORIGIN, SCHEDULER, Worker
-from . import plugin
+from ..app.state import PROCESS
+from ..isolation import Sandbox
+from ..launcher.exchange import StopKind
+from ..sql import SqlValue
 from .connections import Listener
+from .state import TEST
 
 
 class Host(Instance):
@@ -24,43 +29,40 @@ class Host(Instance):
 
     listener_type = Listener
     listener: Listener
-    #: The one of this process.
-    own: ClassVar[Host]
-    #: The execution of an actor or a task. It is None for the fixtures and the check.
-    observed: ClassVar[Context | None] = None
 
-    def boot(self, boot: dict[str, Any], folder: str) -> None:
+    def boot(self, boot: Boot, folder: str) -> None:
         super().boot(boot, folder)
-        Host.own = self
-        self._starts: collections.deque[dict[str, Any]] = collections.deque()
+        TEST.host = self
+        self._starts: collections.deque[Start] = collections.deque()
         self._idle: Worker | None = None
 
-    def answer(self, event: dict[str, Any]) -> str:
+    def answer(self, event: Event) -> str:
         reply = super().answer(event)
         # What cannot be simulated is a problem of the test, and no finding.
         if (refusal := self._sandbox.refusal) is not None:
-            plugin.stop("error", "\n".join([str(refusal.error), *_origin(refusal.stack)]))
+            TEST.folder.stop("error", "\n".join([str(refusal.error), *_origin(refusal.stack)]))
         return reply
 
-    def _dispatch(self, event: dict[str, Any]) -> None:
-        if event["on"] != "start":
+    def _dispatch(self, event: Event) -> None:
+        if not isinstance(event, Start):
             super()._dispatch(event)
             return
         self._starts.append(event)
         if self._idle is not None:
             SCHEDULER.wake(self._idle)
 
-    def next_execution(self) -> Context:
+    def next_execution(self) -> tuple[str, Execution]:
+        """Waits for an execution, and returns it with the name of its handler."""
         while not self._starts:
             self._idle = SCHEDULER.caller()
             SCHEDULER.park(None)
         self._idle = None
 
         start = self._starts.popleft()
-        context = Context(self, start)
-        ORIGIN.set(context)
-        self.listener.task = links.Process.task = start["task"]
-        return context
+        execution = Execution(self, start)
+        ORIGIN.set(execution)
+        PROCESS.only_task = start.task
+        return start.handler, execution
 
 
 def _origin(stack: traceback.StackSummary) -> list[str]:
@@ -89,16 +91,34 @@ def reject(reason: str) -> NoReturn:
     halt()
 
 
-def emit(store: str, item: str | None, fields: Mapping[str, Any]) -> None:
+def stop(kind: StopKind, message: str) -> NoReturn:
+    """Ends the test before its call of `race`. A refusal that has caused this takes precedence."""
+    if Sandbox.current.refusal is None:
+        TEST.folder.stop(kind, message)
+    halt()
+
+
+def prepare_for_runner() -> None:
+    """Makes the calling thread look like the main thread of the user's test runner."""
+    sys.path[:] = TEST.description.path
+    vars(threading)["_main_thread"] = threading.current_thread()
+    debugger.Breakpoints.are_active = False
+
+
+def printed() -> str:
+    """Returns what the test runner has printed since the last event."""
+    return Sandbox.current.effects._printed
+
+
+def emit(store: str, item: str | None, fields: Mapping[str, SqlValue]) -> None:
     """Reports a part of the outcome."""
-    assert Host.observed is not None
-    Host.observed.emit(store, **fields, **{"race.item": item})
+    assert TEST.observed is not None, "only actors and tasks have effects"
+    TEST.observed.emit(store, **fields, **{"race.item": item})
 
 
-def access(store: str, kind: str, text: str) -> None:
+def access(store: str, kind: AccessKind, text: str) -> None:
     """Adds a step to the story. The schedule may then hold the execution, or crash it."""
-    assert Host.observed is not None
+    assert TEST.observed is not None, "only actors and tasks have steps"
     place = places.innermost(places.callers(sys._getframe()))
     text = f"{text} [{place}]" if place else text
-    task = Host.observed._start["task"]
-    Host.own.request({"do": "access", "task": task, "store": store, "kind": kind, "text": text})
+    TEST.host.request(Access(TEST.observed.task, store, kind, text))

@@ -5,38 +5,59 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import os
-from collections.abc import Iterator
-from typing import Any, NoReturn
+from collections.abc import Iterator, Mapping
+from typing import NoReturn
 
 from .. import wire
-from ..app import commands, containment, local_stores, server
+from ..app import commands, server
 from ..app.handlers import REGISTRY
-from . import caches, drivers, effects, fake_redis, plugin, relay, runner, tasks
+from ..app.inputs import RECORDER
+from ..app.state import PROCESS
+from ..launcher import exchange
+from . import databases, relay
 from .host import Host
+from .state import TEST
 
 _PR_SET_CHILD_SUBREAPER = 36
 
 
 def serve(connection: wire.Wire) -> NoReturn:
-    containment.Policy.advice = "mock that client in a fixture, or replace it in the test settings"
-    containment.Policy.own_sockets.add(relay.ADDRESS)
-    local_stores.Shared.names = ("LocMemCache",)
-    commands.Policy.allowing = "list it under `splitbrain_commands` in pytest's configuration"
-    for command in plugin.TEST["commands"]:
-        commands.declare(command, None, 0)
-    for module in (drivers, effects, caches, fake_redis, tasks):
-        module.install()
-    REGISTRY.setup = runner.migrate if plugin.TEST["migrates_first"] else None
-    REGISTRY.fixtures = runner.run_test
-    REGISTRY.handlers["*"] = lambda _context: None
+    path = os.environ[exchange.FOLDER_VARIABLE]
+    # Each command has another folder, which must not make cached migrations stale.
+    RECORDER.skip(path)
+    TEST.folder = exchange.Folder(path)
+    TEST.description = TEST.folder.description()
+
+    _set_policy()
+    databases.install()
+    _register_test()
 
     # The frozen test outlives its parent. This process adopts it, so that its time is accounted.
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     server.serve(connection, _events(connection), Host)
 
 
-def _events(connection: wire.Wire) -> Iterator[dict[str, Any]]:
+def _set_policy() -> None:
+    policy = PROCESS.policy
+    policy.network_advice = "mock that client in a fixture, or replace it in the test settings"
+    policy.command_advice = "list it under `splitbrain_commands` in pytest's configuration"
+    policy.own_sockets.add(relay.address())
+    policy.entry_points.add(TEST.description.file)
+    for command in TEST.description.commands:
+        commands.declare(command, None, 0)
+
+
+def _register_test() -> None:
+    from ..adapters import installation, pytest
+
+    installation.install_for_test()
+    REGISTRY.setup = pytest.migrate if TEST.description.migrates_first else None
+    REGISTRY.fixtures = pytest.run_test
+    REGISTRY.handlers["*"] = lambda _context: None
+
+
+def _events(connection: wire.Wire) -> Iterator[Mapping[str, object]]:
     """Yields the events of the set-up, and ends the frozen test when the command ends."""
     yield from connection
     with contextlib.suppress(OSError, ValueError):
-        os.waitpid(int(relay.Channel().exchange({"on": "exit"})), 0)
+        os.waitpid(int(relay.Channel().exchange(relay.EXIT)), 0)

@@ -1,4 +1,4 @@
-"""Finds the objects of Django and SQLAlchemy that a function refers to, directly or indirectly."""
+"""Finds the objects of mappers that a function refers to, directly or indirectly."""
 
 from __future__ import annotations
 
@@ -7,24 +7,24 @@ import contextlib
 import dis
 import functools
 import gc
-import sys
 import types
 import uuid
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .. import sources
+from .state import TEST
 
 #: The limits of the search for the objects of one actor, which goes breadth first.
 _DEPTH_MAX = 7
 _OBJECTS_MAX = 20_000
 #: The instructions that decide by a value.
 _TESTS = ("COMPARE_OP", "CONTAINS_OP", "IS_OP", "POP_JUMP", "TO_BOOL")
-#: The packages whose objects refer to no row that an actor uses.
-_OPAQUE = {"_pytest", "asyncio", "logging", "pluggy", "splitbrain", "sqlalchemy", "threading"}
+#: The packages whose objects refer to no row that an actor uses. Adapters add others.
+_OPAQUE = {"asyncio", "logging", "splitbrain", "threading"}
 
 
-def _attributes(value: object) -> Mapping[str, Any]:
+def attributes_of(value: object) -> Mapping[str, Any]:
     """Reads no attribute, because that would evaluate a lazy object."""
     with contextlib.suppress(AttributeError):
         if type(found := object.__getattribute__(value, "__dict__")) is dict:
@@ -32,17 +32,12 @@ def _attributes(value: object) -> Mapping[str, Any]:
     return {}
 
 
-def is_of_django(value: object) -> bool:
-    module = sys.modules.get("django.db.models.base")
-    return module is not None and issubclass(type(value), module.Model)
-
-
-def columns(value: Any) -> list[str]:
+def columns(value: object) -> list[str]:
     """Returns the attributes of a stored object that are columns, and for any other value none."""
-    if is_of_django(value) and not value._state.adding and value.pk is not None:
-        return [field.attname for field in value._meta.concrete_fields]
-    state = _attributes(value).get("_sa_instance_state")
-    return list(state.mapper.column_attrs.keys()) if state and state.key else []
+    for mapper in TEST.libraries.mappers:
+        if names := mapper.columns(value):
+            return names
+    return []
 
 
 def _uses(code: types.CodeType) -> Iterator[tuple[str, str | None]]:
@@ -58,15 +53,15 @@ def _uses(code: types.CodeType) -> Iterator[tuple[str, str | None]]:
             yield from _uses(constant)
 
 
-def _is_identifier(value: Any, attribute: str | None) -> bool:
+def _is_identifier(value: object, attribute: str | None) -> bool:
     """A test's `item.pk` or `token.key` is what a client sends, and must not follow the row."""
     if attribute is None or not (names := columns(value)) or attribute not in (*names, "pk"):
         return False
     is_key = attribute in ("pk", "id") or attribute.endswith("_id")
-    return is_key or isinstance(_attributes(value).get(attribute), str | uuid.UUID)
+    return is_key or isinstance(attributes_of(value).get(attribute), str | uuid.UUID)
 
 
-def _variables(function: types.FunctionType, skips_identifiers: bool) -> Iterator[Any]:
+def _variables(function: types.FunctionType, skips_identifiers: bool) -> Iterator[object]:
     yield from (function.__defaults__, function.__kwdefaults__)
     cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
     for name, attribute in _uses(function.__code__):
@@ -76,7 +71,12 @@ def _variables(function: types.FunctionType, skips_identifiers: bool) -> Iterato
                 yield value
 
 
-def _referents(value: Any, skips_identifiers: bool) -> Iterator[Any]:
+def _is_opaque(kind: type) -> bool:
+    package = kind.__module__.partition(".")[0]
+    return package in _OPAQUE or package in TEST.libraries.opaque_packages
+
+
+def _referents(value: Any, skips_identifiers: bool) -> Iterator[object]:
     kind = type(value)
     if kind is types.FunctionType:
         if sources.is_project(value.__code__.co_filename):
@@ -90,13 +90,13 @@ def _referents(value: Any, skips_identifiers: bool) -> Iterator[Any]:
         yield from dict.values(value)
     elif issubclass(kind, list | tuple | set):
         yield from value
-    elif kind is not types.ModuleType and kind.__module__.partition(".")[0] not in _OPAQUE:
-        yield from _attributes(value).values()
+    elif kind is not types.ModuleType and not _is_opaque(kind):
+        yield from attributes_of(value).values()
         if hasattr(kind, "__slots__"):
             yield from gc.get_referents(value)
 
 
-def stored_objects(function: object, *, skips_identifiers: bool) -> list[Any]:
+def stored_objects(function: object, *, skips_identifiers: bool) -> list[object]:
     found = []
     seen = {id(function)}
     pending = collections.deque([(function, 0)])

@@ -1,20 +1,19 @@
 """Passes the events of one of splitbrain's threads to forks of the frozen test.
 
 Each thread starts a process of the program, which runs only this module and so never imports the
-application.
+application or its runtime. It reads only the members that say where an event goes.
 """
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import socket
-from typing import Any
+from collections.abc import Mapping
+from typing import TypedDict
 
 from .. import wire
-
-#: The socket of the frozen test. The folder's own path may be too long for an address.
-ADDRESS = f"/proc/self/fd/{os.open(os.environ['SPLITBRAIN_SCRATCH'], os.O_PATH)}/frozen-test"
 
 _GREETING = wire.encode(
     {
@@ -26,16 +25,37 @@ _GREETING = wire.encode(
 _ENDED = wire.encode([{"do": "fail", "message": "the application's process has ended"}])
 
 
+class Sender(TypedDict):
+    """The member `relay`, which a relay adds to each `boot`."""
+
+    pid: int
+    #: Splitbrain times and ends a program by its process group.
+    group: int
+    #: The runs whose files are still needed.
+    live_runs: list[int]
+
+
+#: The event that ends the frozen test. The reply is the id of its process.
+EXIT = {"on": "exit"}
+
+
+@functools.cache
+def address() -> str:
+    """Returns the socket of the frozen test. The folder's own path may be too long for that."""
+    folder = os.open(os.environ["SPLITBRAIN_SCRATCH"], os.O_PATH)
+    return f"/proc/self/fd/{folder}/frozen-test"
+
+
 class Channel:
     """The connection to one fork, which ends when this is closed."""
 
     def __init__(self, run: int = 0) -> None:
         self.run = run
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.connect(ADDRESS)
+            connection.connect(address())
             self._lines = connection.makefile("rwb")
 
-    def exchange(self, event: dict[str, Any]) -> str:
+    def exchange(self, event: Mapping[str, object]) -> str:
         with contextlib.suppress(OSError):
             self._lines.write(wire.encode(event).encode() + b"\n")
             self._lines.flush()
@@ -62,7 +82,7 @@ def serve(connection: wire.Wire) -> None:
                 channels[number].close()
             channels[number] = Channel(event["run"])
             live_runs = [channel.run for channel in channels.values()]
-            event.update(relay=os.getpid(), group=os.getpgrp(), live_runs=live_runs)
+            event["relay"] = Sender(pid=os.getpid(), group=os.getpgrp(), live_runs=live_runs)
         connection.send(channels[number].exchange(event))
 
     for channel in channels.values():

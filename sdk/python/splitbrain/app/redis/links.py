@@ -10,52 +10,71 @@ import functools
 import itertools
 import math
 import pickle
-import sys
 import weakref
 from collections.abc import Callable
-from importlib import import_module
-from typing import Any
+from typing import TYPE_CHECKING, NamedTuple
 
 from ... import guards, wire
 from ...isolation import Sandbox
-from .. import database, files
-from ..processes import Identity
+from .. import files
+from ..messages import Boot, RedisAnswer, RedisClose, RedisSend
 from ..scheduler import ORIGIN, nanoseconds
+from ..state import PROCESS
 from . import protocol
 from .protocol import Command
+
+if TYPE_CHECKING:
+    from ...adapters.fakeredis.store import Key, Session, Store
 
 #: The commands whose effect a connection keeps.
 _LASTING = (b"HELLO", b"SELECT", b"SUBSCRIBE", b"PSUBSCRIBE", b"UNSUBSCRIBE", b"PUNSUBSCRIBE")
 _SETUP_FILE = "redis-setup"
-_STORE = f"{__package__}.store"
 
 
-class Process:
-    has_loaded_setup = False
-    #: The execution that all threads work for, if the process runs only one at a time.
-    task: int | None = None
+class Contents(NamedTuple):
+    keys: dict[Key, bytes]
+    #: By the address of their server, and their digest.
+    scripts: dict[bytes, dict[bytes, bytes]]
 
 
-_links = weakref.WeakValueDictionary[int, "Link"]()
-_numbers = itertools.count(1)
+class _Clients:
+    """The connections of this process."""
+
+    def __init__(self) -> None:
+        self.links = weakref.WeakValueDictionary[int, "Link"]()
+        self.numbers = itertools.count(1)
+        #: None until `is_available` has imported it.
+        self.store: Store | None = None
+        self.has_loaded_setup = False
+
+
+_CLIENTS = _Clients()
 
 
 @functools.cache
 def is_available() -> bool:
     try:
-        import_module(f"{__package__}.node")
+        from . import node
     except ImportError:
         return False
+    _CLIENTS.store = node.STORE
     return True
 
 
-def _store() -> Any:
-    if not is_available():
+def prepare() -> bool:
+    """Returns whether the application may use Redis, and if so imports the server for all forks."""
+    for import_clients in PROCESS.libraries.client_importers:
+        import_clients()
+    return PROCESS.libraries.has_redis_client and "redis" in wire.FEATURES and is_available()
+
+
+def _store() -> Store:
+    if not is_available() or _CLIENTS.store is None:
         guards.refuse(
             "the application connects to Redis, whose simulation needs fakeredis 2.42 with Lua: "
             "pip install 'splitbrain[redis]', or 'fakeredis[lua]~=2.42.1'"
         )
-    return sys.modules[_STORE]
+    return _CLIENTS.store
 
 
 class Link:
@@ -63,7 +82,7 @@ class Link:
 
     def __init__(self, address: str, on_data: Callable[[bytes], None]) -> None:
         _store()
-        if Identity.is_in_run and "redis" not in wire.FEATURES:
+        if PROCESS.is_in_run and "redis" not in wire.FEATURES:
             guards.refuse(f"the application connects to Redis at {address}: update splitbrain")
         self.is_closed = False
         #: The line that sends the next commands, and the seconds that it waits for their replies.
@@ -72,60 +91,60 @@ class Link:
         self._address, self._on_data = address.encode(), on_data
         self._unsent = bytearray()
         #: Its session in this process, and the commands that give a new session the same state.
-        self._session: Any = None
+        self._session: Session | None = None
         self._prelude: list[Command] = []
         self._has_sent = False
         #: A published message can overtake a reply that a schedule holds.
         self._early: dict[int, bytes] = {}
         self._received = 0
 
-        self._number = next(_numbers)
-        _links[self._number] = self
+        self._number = next(_CLIENTS.numbers)
+        _CLIENTS.links[self._number] = self
 
     def write(self, data: bytes) -> None:
         self._unsent += data
         if commands := protocol.take_commands(self._unsent):
             reads, writes = _store().accesses(commands)
-            if Identity.is_in_run:
+            if PROCESS.is_in_run:
                 self._send(commands, reads, writes)
             else:
                 self._execute(commands)
 
-    def _send(self, commands: list[Command], reads: list[str], writes: list[str]) -> None:
+    def _send(
+        self, commands: list[Command], reads: list[str | None], writes: list[str | None]
+    ) -> None:
         # The arguments of a greeting may include a password.
         words = [[protocol.describe(one) for one in it[: 7 if reads else 1]] for it in commands]
         text = protocol.abridged([protocol.abridged(one, " ") for one in words], "; ")
         origin = ORIGIN.get() if commands else None
-        Sandbox.current.effects.add(
-            {
-                "do": "redis_send",
-                "connection": self._number,
-                "first": not self._has_sent,
-                "task": Process.task or (origin and origin._start["task"]),
-                "data": protocol.pack([self._address, self._prelude, commands]),
-                "text": f"{text} [{self.place}]" if self.place and reads else text or "SUBSCRIBE",
-                "reads": reads,
-                "writes": writes,
-                "timeout": nanoseconds(self.timeout) if self.timeout else None,
-            }
+        effect = RedisSend(
+            connection=self._number,
+            first=not self._has_sent,
+            task=PROCESS.only_task or (None if origin is None else origin.task),
+            data=protocol.pack([self._address, self._prelude, commands]),
+            text=f"{text} [{self.place}]" if self.place and reads else text or "SUBSCRIBE",
+            reads=reads,
+            writes=writes,
+            timeout=nanoseconds(self.timeout) if self.timeout else None,
         )
+        Sandbox.current.effects.add(effect.to_json())
         self._has_sent, self._prelude = True, []
 
     def _execute(self, commands: list[Command]) -> None:
         store = _store()
         if self._session is None:
-            self._session = store.Session(self._address)
+            self._session = store.open_session(self._address)
             self._session.submit(self._prelude)
             self._session.take_outputs()
         self._prelude += [one for one in commands if one[0].upper() in _LASTING]
         self._session.submit(commands)
         # No other process could end a wait, so it times out at once.
-        while self._session in store.STORE.waits:
+        while self._session in store.waits:
             self._session.retry(math.inf)
             self._session.proceed()
 
-        store.STORE.changes.clear()
-        for link in list(_links.values()):
+        store.changes.clear()
+        for link in list(_CLIENTS.links.values()):
             for output in link._session.take_outputs() if link._session else ():
                 link._pass_on(output.data)
 
@@ -133,13 +152,13 @@ class Link:
         if data:
             self._on_data(data)
 
-    def receive(self, event: dict[str, Any]) -> None:
-        if event.get("closed"):
-            database.Listener.losses += 1
+    def receive(self, answer: RedisAnswer) -> None:
+        if answer.closed:
+            PROCESS.losses += 1
             self.close()
             self._on_data(b"")
             return
-        number, data = protocol.unpack(event["data"])
+        number, data = protocol.unpack(answer.data)
         self._early[number] = data
         while self._received in self._early:
             self._pass_on(self._early.pop(self._received))
@@ -149,40 +168,40 @@ class Link:
         if self.is_closed:
             return
         self.is_closed = True
-        _links.pop(self._number, None)
+        _CLIENTS.links.pop(self._number, None)
         if self._has_sent:
-            Sandbox.current.effects.add({"do": "redis_close", "connection": self._number})
+            Sandbox.current.effects.add(RedisClose(self._number).to_json())
         elif self._session is not None:
             self._session.disconnect()
 
 
-def boot(event: dict[str, Any]) -> None:
-    for link in list(_links.values()):
+def boot(event: Boot) -> None:
+    for link in list(_CLIENTS.links.values()):
         session, link._session = link._session, None
         # A subscriber may never send another command.
-        if session and session.is_subscribed() and Identity.is_in_run and "redis" not in event:
+        if session and session.is_subscribed() and PROCESS.is_in_run and event.redis is None:
             link._send([], [], [])
 
 
-def deliver(event: dict[str, Any]) -> None:
-    if (link := _links.get(event["connection"])) is not None:
-        link.receive(event)
+def deliver(answer: RedisAnswer) -> None:
+    if (link := _CLIENTS.links.get(answer.connection)) is not None:
+        link.receive(answer)
 
 
-def _contents() -> tuple[Any, Any]:
-    store = sys.modules.get(_STORE)
-    return (dict(store.STORE.saved), store.STORE.scripts()) if store else ({}, {})
+def _contents() -> Contents:
+    store = _CLIENTS.store
+    return Contents({}, {}) if store is None else Contents(dict(store.saved), store.scripts())
 
 
-def load_setup() -> tuple[Any, Any]:
+def load_setup() -> Contents:
     """Continues with what earlier set-ups have left. Returns that, for `save_setup`."""
-    if not Process.has_loaded_setup and (saved := files.read_shared(_SETUP_FILE)):
-        _store().STORE.restart(*pickle.loads(saved))
-    Process.has_loaded_setup = True
+    if not _CLIENTS.has_loaded_setup and (saved := files.read_shared(_SETUP_FILE)):
+        _store().restart(*pickle.loads(saved))
+    _CLIENTS.has_loaded_setup = True
     return _contents()
 
 
-def save_setup(before: tuple[Any, Any]) -> bool:
+def save_setup(before: Contents) -> bool:
     """Returns whether the set-up has changed anything."""
     if has_changed := _contents() != before:
         files.write_shared(_SETUP_FILE, pickle.dumps(_contents()))

@@ -8,13 +8,28 @@ import math
 import pickle
 import time
 from collections.abc import Callable
-from typing import Any
 
+from ...adapters.fakeredis.store import STORE, Change, Item, Key, Session, contents
 from ...isolation import Sandbox
 from .. import files, values
+from ..messages import (
+    Boot,
+    Effect,
+    EncodedFields,
+    Event,
+    RedisClosed,
+    RedisCommands,
+    RedisEvent,
+    RedisLease,
+    RedisOutput,
+    RedisSettings,
+    SetTimer,
+    Timer,
+)
 from ..scheduler import nanoseconds
 from . import links, protocol
-from .store import STORE, Change, Key, Session, contents
+
+__all__ = ["STORE", "Node"]
 
 #: The commands with which a cache stores a copy of other data. A hash is one only if it expires.
 _FILLS = {"mset", "msetex", "psetex", "set", "set nx", "setex", "setnx"}
@@ -53,35 +68,37 @@ class _Log:
 
 
 class Node:
-    def __init__(self, boot: dict[str, Any], add_effect: Callable[[dict[str, Any]], None]) -> None:
+    def __init__(
+        self, boot: Boot, settings: RedisSettings, add_effect: Callable[[Effect], None]
+    ) -> None:
         self._add = add_effect
         self._sessions: dict[int, Session] = {}
         #: The number of outputs that each connection has had.
         self._counts: dict[int, int] = {}
         self._timer = math.inf
-        self._is_compared = "schedule" in boot
+        self._is_compared = boot.schedule is not None
         #: The command that has last changed the value of each key.
         self._writers: dict[Key, str] = {}
         self._leases: set[int] = set()
 
         links.load_setup()
         self._first = dict(STORE.saved)
-        persistence, disk = boot["redis"]["persistence"], boot["redis"]["disk"]
+        persistence, disk = settings["persistence"], settings["disk"]
         self._log = _Log(persistence, disk)
-        if boot["incarnation"] == 0:
+        if boot.incarnation == 0:
             STORE.restart(self._first, STORE.scripts())
         else:
             is_lost = persistence == "Off" or disk > 0
             STORE.restart(self._log.replay({} if is_lost else self._first), {})
 
-    def handle(self, event: dict[str, Any]) -> None:
+    def handle(self, event: Event) -> None:
         STORE.expire()
-        if event["on"] == "timer":
+        if isinstance(event, Timer):
             self._timer = math.inf
-        elif event["on"] == "redis_commands":
+        elif isinstance(event, RedisCommands):
             self._execute(event)
-        elif event["on"] == "redis_closed" and event["connection"] in self._sessions:
-            self._sessions.pop(event["connection"]).disconnect()
+        elif isinstance(event, RedisClosed) and event.connection in self._sessions:
+            self._sessions.pop(event.connection).disconnect()
 
         # A pipeline is one step, so only the last of its writes of a key is reported.
         for change in STORE.changes:
@@ -94,27 +111,22 @@ class Node:
         self._send_outputs()
         self._set_timer()
 
-    def _execute(self, event: dict[str, Any]) -> None:
-        number = event["connection"]
-        address, prelude, commands = protocol.unpack(event["data"])
+    def _execute(self, event: RedisCommands) -> None:
+        number = event.connection
+        address, prelude, commands = protocol.unpack(event.data)
         if number not in self._sessions:
             self._sessions[number], self._counts[number] = Session(address), 0
             self._sessions[number].submit(prelude)
             self._sessions[number].take_outputs()
-        self._sessions[number].submit(commands, event.get("request"))
+        self._sessions[number].submit(commands, event.request)
 
     def _send_outputs(self) -> None:
         for number, session in self._sessions.items():
             for output in session.take_outputs():
+                data = protocol.pack([self._counts[number], output.data])
+                is_subscribed = session.is_subscribed()
                 self._add(
-                    {
-                        "do": "redis_output",
-                        "connection": number,
-                        "data": protocol.pack([self._counts[number], output.data]),
-                        "answer": output.answer,
-                        "written": output.has_written,
-                        "subscribed": session.is_subscribed(),
-                    }
+                    RedisOutput(number, data, output.answer, output.has_written, is_subscribed)
                 )
                 self._counts[number] += 1
 
@@ -123,7 +135,7 @@ class Node:
         if deadline < self._timer:
             self._timer = deadline
             delay = nanoseconds(deadline - time.time() + _TIMER_MARGIN)
-            self._add({"do": "set_timer", "id": 1, "after": delay})
+            self._add(SetTimer(after=delay))
 
     def _note_writer(self, change: Change) -> None:
         for command in change.commands:
@@ -132,7 +144,7 @@ class Node:
 
     def _report(self, change: Change) -> None:
         item = STORE.item(change.key)
-        fields: dict[str, Any] = {"key": protocol.key_text(change.key.name)}
+        fields: EncodedFields = {"key": protocol.key_text(change.key.name)}
         if change.verb == "written" and item is not None:
             data = contents(item.value, protocol.decode)
             is_scalar = isinstance(data, int | str)
@@ -140,21 +152,21 @@ class Node:
             self._report_lease(change, item)
         if change.request is not None:
             fields["request"] = change.request
-        self._add({"do": "redis_event", "name": f"redis.{change.verb}", "fields": fields})
+        self._add(RedisEvent(f"redis.{change.verb}", fields))
 
         # The time of an expiry differs between schedules, so it is no part of their outcomes.
         if self._is_compared and change.verb != "expired":
-            self._add({"do": "redis_event", "name": "redis", "fields": self._outcome(change.key)})
+            self._add(RedisEvent("redis", self._outcome(change.key)))
 
-    def _report_lease(self, change: Change, item: Any) -> None:
+    def _report_lease(self, change: Change, item: Item) -> None:
         """A key that was claimed, or whose lifetime is set by itself, may be a lock."""
         if item.expireat is not None and {"set nx", *_EXPIRES}.intersection(change.commands):
             lifetime = nanoseconds(float(f"{item.expireat - time.time():.2g}"))
             if lifetime > 0 and lifetime not in self._leases:
                 self._leases.add(lifetime)
-                self._add({"do": "redis_lease", "for": lifetime})
+                self._add(RedisLease(lifetime))
 
-    def _outcome(self, key: Key) -> dict[str, Any]:
+    def _outcome(self, key: Key) -> EncodedFields:
         """Returns how a key differs from its state at the start, for the comparison of `race`."""
         first = pickle.loads(self._first[key]) if key in self._first else None
         item = STORE.item(key)
@@ -170,7 +182,7 @@ class Node:
             fields["race.stored"] = True
         return {**fields, "race.original": True} if is_original else fields
 
-    def _is_copy(self, key: Key, item: Any) -> bool:
+    def _is_copy(self, key: Key, item: Item | None) -> bool:
         writer = self._writers.get(key)
         if item is None:
             return True
@@ -189,7 +201,7 @@ def _item_name(key: Key) -> str:
     return ".".join(parts)
 
 
-def _comparable(item: Any) -> Any:
+def _comparable(item: Item | None) -> object:
     # An object that cannot be loaded here is compared by its bytes, and is no failure.
     refusal = Sandbox.current.refusal
     data = item and contents(item.value, functools.partial(protocol.decode, has_objects=True))

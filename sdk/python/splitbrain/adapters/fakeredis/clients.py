@@ -1,11 +1,16 @@
-"""Makes a test's `FakeRedis` a client of the simulated Redis, since it stands in for a server."""
+"""Makes a test's `FakeRedis` a client of the simulated Redis, since it stands in for a server.
+
+In a scenario, each instance has its own, which gets a warning.
+"""
 
 from __future__ import annotations
 
 from types import ModuleType
 from typing import Any
 
-from .. import isolation
+from ...app.state import PROCESS
+from .. import local_stores
+from . import FAKEREDIS
 
 _servers: list[Any] = []
 
@@ -24,7 +29,7 @@ def _share(fake: Any, real: type) -> None:
         for name, method in vars(base).items():
             if callable(method) and hasattr(real, name):
                 setattr(fake, name, getattr(real, name))
-    fake.__init__ = initialize_with_address
+    FAKEREDIS.replace(fake, "__init__", FAKEREDIS.guard(initialize_with_address))
 
 
 def _share_all(module: ModuleType) -> None:
@@ -33,5 +38,17 @@ def _share_all(module: ModuleType) -> None:
             _share(fake, next(one for one in fake.__mro__ if one.__module__.startswith("redis.")))
 
 
+def _warn_of_use(module: ModuleType) -> None:
+    local_stores.watch(FAKEREDIS, "FakeRedis", module.FakeSocket, ["sendall"])
+
+
+def describe() -> None:
+    PROCESS.libraries.carriers.add("fakeredis")
+
+
 def install() -> None:
-    isolation.on_import("fakeredis", _share_all)
+    FAKEREDIS.on_import("fakeredis._socket", _warn_of_use)
+
+
+def install_for_test() -> None:
+    FAKEREDIS.on_import("fakeredis", _share_all)

@@ -1,7 +1,6 @@
 """Executes commands with fakeredis, without a thread or a socket, and lists the keys that change.
 
-This is the only module that knows fakeredis. It uses classes that are not public, so the wheel
-pins that package's minor version.
+It uses classes that are not public, so the wheel pins that package's minor version.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ import pickle
 import re
 import time
 from collections.abc import Callable
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, NamedTuple, NoReturn, Protocol
 
 import fakeredis
 import lupa  # noqa: F401  # Without it, fakeredis has no scripts.
@@ -27,8 +26,8 @@ from fakeredis._socket._resp import convert_to_resp2, extract_command
 from fakeredis.model import is_write_command
 
 from ... import guards
-from . import protocol
-from .protocol import Command
+from ...app.redis import protocol
+from ...app.redis.protocol import Command
 
 _DATABASES = 16
 #: fakeredis accepts these, but they would not have their effect.
@@ -52,6 +51,13 @@ class Key(NamedTuple):
     name: bytes
 
 
+class Item(Protocol):
+    """What fakeredis stores under a key."""
+
+    value: object
+    expireat: float | None
+
+
 class Change(NamedTuple):
     key: Key
     #: `written`, `removed` or `expired`.
@@ -72,7 +78,7 @@ def _refuse(name: str) -> NoReturn:
     guards.refuse(f"the Redis command {name.upper()} is not simulated")
 
 
-def accesses(commands: list[Command]) -> tuple[list[str | None], list[str | None]]:
+def _accesses(commands: list[Command]) -> tuple[list[str | None], list[str | None]]:
     """Returns the keys that commands use, and those that they may write. None stands for all."""
     used: dict[str | None, bool] = {}
     for name, arguments in map(extract_command, commands):
@@ -252,6 +258,11 @@ class Store:
         self.named = collections.defaultdict[Key, list[str]](list)
         self._written: set[Key] = set()
 
+    accesses = staticmethod(_accesses)
+
+    def open_session(self, address: bytes) -> Session:
+        return Session(address)
+
     def server(self, address: bytes) -> Any:
         if address not in self._servers:
             self._servers[address] = _Server()
@@ -284,8 +295,9 @@ class Store:
         for key in {*present, *self.saved}:
             self.named[key].append(command)
 
-    def item(self, key: Key) -> Any:
-        return self.server(key.address).dbs[key.database]._dict.get(key.name)
+    def item(self, key: Key) -> Item | None:
+        item: Item | None = self.server(key.address).dbs[key.database]._dict.get(key.name)
+        return item
 
     def collect_changes(self, request: int | None) -> bool:
         """Ends a command. Returns whether it has written a key."""

@@ -11,16 +11,17 @@ import errno
 import os
 import sys
 from collections.abc import Iterable
-from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-from ... import isolation, wire
-from .. import places, polling
-from ..scheduler import SCHEDULER, deadline_after, has_passed
-from . import links
-from .links import Link
+from ..app import places, polling
+from ..app.redis.links import Link
+from ..app.scheduler import SCHEDULER, deadline_after, has_passed
+from ..app.state import PROCESS
+from ..patching import Function
+from .base import Adapter
 
+REDIS = Adapter("redis", "8")
 _PEER = ("127.0.0.1", 6379)
 _LOOPBACK = ("127.0.0.1", "::1", "0.0.0.0")
 
@@ -124,61 +125,64 @@ class _Transport(asyncio.Transport):
     abort = close
 
 
+def describe() -> None:
+    PROCESS.libraries.carriers.add("redis")
+
+
+def install() -> None:
+    REDIS.on_import("redis.connection", _redirect)
+    REDIS.on_import("redis._parsers.hiredis", _redirect_hiredis)
+    REDIS.on_import("redis.asyncio.connection", _redirect_asyncio)
+
+
 def _redirect(module: ModuleType) -> None:
-    def noting(send: Any) -> Any:
-        def call(connection: Any, command: Iterable[bytes], *more: Any, **options: Any) -> Any:
-            if isinstance(connection._sock, _Socket):
-                _note_sender(connection._sock.link, connection)
-                # A pipeline is one message, however the client has cut it up.
-                command = [b"".join(command)] if isinstance(command, list) else command
-            return send(connection, command, *more, **options)
-
-        return call
-
+    PROCESS.libraries.has_redis_client = True
     for kind in (module.Connection, module.SSLConnection, module.UnixDomainSocketConnection):
-        kind._connect = lambda connection: _Socket(connection)
+        REDIS.replace(kind, "_connect", _connect)
     base = getattr(module, "AbstractConnection", module.Connection)
-    base.send_packed_command = noting(base.send_packed_command)
+    REDIS.wrap(base, "send_packed_command", _send)
+
+
+@REDIS.guard
+def _connect(connection: object) -> _Socket:
+    return _Socket(connection)
+
+
+def _send(
+    send: Function, connection: Any, /, command: Iterable[bytes], *more: object, **options: object
+) -> object:
+    if isinstance(connection._sock, _Socket):
+        _note_sender(connection._sock.link, connection)
+        # A pipeline is one message, however the client has cut it up.
+        command = [b"".join(command)] if isinstance(command, list) else command
+    return send(connection, command, *more, **options)
 
 
 def _redirect_hiredis(module: ModuleType) -> None:
+    # Earlier versions have no such function, and read from the socket instead.
     vars(module)["_socket_can_read"] = _Socket.can_read
 
 
 def _redirect_asyncio(module: ModuleType) -> None:
     base = getattr(module, "AbstractConnection", module.Connection)
-    send = base.send_packed_command
-
-    async def connect(connection: Any) -> None:
-        reader = asyncio.StreamReader()
-        protocol = asyncio.StreamReaderProtocol(reader)
-        transport = _Transport(connection, protocol)
-        protocol.connection_made(transport)
-        writer = asyncio.StreamWriter(transport, protocol, reader, asyncio.get_running_loop())
-        connection._reader, connection._writer = reader, writer
-
-    # Another task does the writing, so only this call has the sender's frames.
-    def note_and_send(connection: Any, *arguments: Any, **options: Any) -> Any:
-        if isinstance(transport := getattr(connection._writer, "transport", None), _Transport):
-            _note_sender(transport.link, connection)
-        return send(connection, *arguments, **options)
-
-    base.send_packed_command = note_and_send
+    REDIS.wrap(base, "send_packed_command", _send_with_asyncio)
     for kind in (module.Connection, module.UnixDomainSocketConnection):
-        kind._connect = connect
+        REDIS.replace(kind, "_connect", _connect_with_asyncio)
 
 
-def install() -> None:
-    isolation.on_import("redis.connection", _redirect)
-    isolation.on_import("redis._parsers.hiredis", _redirect_hiredis)
-    isolation.on_import("redis.asyncio.connection", _redirect_asyncio)
+async def _connect_with_asyncio(connection: Any) -> None:
+    reader = asyncio.StreamReader()
+    protocol = asyncio.StreamReaderProtocol(reader)
+    transport = _Transport(connection, protocol)
+    protocol.connection_made(transport)
+    writer = asyncio.StreamWriter(transport, protocol, reader, asyncio.get_running_loop())
+    connection._reader, connection._writer = reader, writer
 
 
-def prepare() -> bool:
-    """Returns whether the application may use Redis, and if so imports the server for all forks."""
-    settings = getattr(sys.modules.get("django.conf"), "settings", None)
-    caches = settings.CACHES.values() if settings is not None and settings.configured else ()
-    if any("redis" in cache.get("BACKEND", "").lower() for cache in caches):
-        with contextlib.suppress(ImportError):
-            import_module("redis")
-    return "redis" in sys.modules and "redis" in wire.FEATURES and links.is_available()
+def _send_with_asyncio(
+    send: Function, connection: Any, /, *arguments: object, **options: object
+) -> object:
+    # Another task does the writing, so only this call has the sender's frames.
+    if isinstance(transport := getattr(connection._writer, "transport", None), _Transport):
+        _note_sender(transport.link, connection)
+    return send(connection, *arguments, **options)

@@ -18,13 +18,16 @@ from collections.abc import Mapping
 from importlib import import_module
 from typing import Any
 
-from .. import guards, sources, wire
-from ..service import Conflict, OutcomeUnknown, Refused
-from . import celery_messages, files, values
-from .celery_messages import Message
-from .handlers import REGISTRY, Context, context
-from .models import Correction, Models
-from .scheduler import SCHEDULER, deadline_after, has_passed
+from ... import guards, sources, wire
+from ...app import files, values
+from ...app.handlers import REGISTRY, Execution, context
+from ...app.messages import Start
+from ...app.models import Correction
+from ...app.scheduler import SCHEDULER, deadline_after, has_passed
+from ...app.state import PROCESS
+from ...service import Conflict, OutcomeUnknown, Refused
+from . import CELERY, broker
+from .broker import Message, job_name
 
 #: The fields of a job that the simulator or this module sets.
 _RESERVED = {"arguments", "task_id", "retries", "request", "version", "attempt", "reason"}
@@ -42,36 +45,31 @@ _OPTIONS_OF_VERSION_3 = {
 _default_queues: dict[Any, str] = {}
 
 
+def describe() -> None:
+    PROCESS.libraries.relays.add(("celery", "raise_with_context"))
+
+
 def configure(path: str, default_queue: str) -> None:
     module, _, name = path.partition(":")
     celery = getattr(import_module(module), name or "app")
     sources.claim(module)
     celery.send_task = functools.partial(_send_task, celery)
     _default_queues[celery] = default_queue
-    celery_messages.replace_broker(import_module("celery.app.base"), _send)
+    CELERY.guard(broker.replace_broker)(CELERY.module("celery.app.base"), _send)
     REGISTRY.before_forks.append(functools.partial(_register, celery))
 
 
-def _job_name(task: str) -> str:
-    return task.rpartition(".")[2]
-
-
+@CELERY.guard
 def _register(celery: Any) -> None:
-    # Django's checks, which Celery would run here, may query the database.
-    with _without_checks():
-        celery.loader.import_default_modules()
+    broker.import_tasks(celery)
     if celery.conf.task_always_eager:
         guards.refuse("with `task_always_eager`, no task reaches a queue: turn that setting off")
     tasks = [task for name, task in celery.tasks.items() if not name.startswith("celery.")]
-    celery_messages.warm_up(celery)
-    counts = Counter(_job_name(task.name) for task in tasks)
+    broker.warm_up(celery)
+    counts = Counter(job_name(task.name) for task in tasks)
     for task in tasks:
-        if counts[_job_name(task.name)] == 1:
-            REGISTRY.jobs[_job_name(task.name)] = functools.partial(_run, task)
-
-
-def _without_checks() -> Any:
-    return import_module("unittest.mock").patch.dict("os.environ", CELERY_SKIP_CHECKS="1")
+        if counts[job_name(task.name)] == 1:
+            REGISTRY.jobs[job_name(task.name)] = functools.partial(_run, task)
 
 
 def _named_arguments(task: Any, args: Any, kwargs: Any) -> dict[str, Any]:
@@ -102,8 +100,8 @@ def _send(celery: Any, message: Message, countdown: float | None = None) -> None
         guards.refuse(f"Celery's own task {name} is not simulated: use `group` or `chain`")
     if celery not in _default_queues:
         guards.refuse(f"the task {name} has another Celery application: pass that to `app.celery`")
-    if task is None or _job_name(name) not in REGISTRY.jobs:
-        guards.refuse(f"the task {name} is unknown, or another one is called {_job_name(name)}")
+    if task is None or job_name(name) not in REGISTRY.jobs:
+        guards.refuse(f"the task {name} is unknown, or another one is called {job_name(name)}")
     priority = message.request.get("delivery_info", {}).get("priority")
     _refuse_options(name, {"rate_limit": task.rate_limit, "priority": priority})
 
@@ -115,21 +113,22 @@ def _send(celery: Any, message: Message, countdown: float | None = None) -> None
         "task_id": uuid.UUID(task_id) if _is_uuid(task_id) else task_id,
         "retries": message.request["retries"],
     }
-    if Models.has(Correction.CELERY_MESSAGES):
+    if PROCESS.has(Correction.CELERY_MESSAGES):
         files.write_shared(_file_name(task, fields), pickle.dumps(message))
 
     is_default = message.queue == celery.conf.task_default_queue
     queue = _default_queues[celery] if is_default else message.queue
     delay = message.seconds_until("eta", celery) if countdown is None else countdown
     try:
-        context().enqueue(queue, _job_name(name), fields, after=delay)
+        context().enqueue(queue, job_name(name), fields, after=delay)
     except (Conflict, OutcomeUnknown) as error:
-        raise import_module("kombu.exceptions").OperationalError(error.reason) from error
+        raise CELERY.module("kombu.exceptions").OperationalError(error.reason) from error
 
 
+@CELERY.guard
 def _send_task(celery: Any, name: str, args: Any = None, kwargs: Any = None, **options: Any) -> Any:
     """Up to version 3 of the models, a message has no headers and causes no signals."""
-    if Models.has(Correction.CELERY_MESSAGES):
+    if PROCESS.has(Correction.CELERY_MESSAGES):
         return type(celery).send_task(celery, name, args, kwargs, **options)
 
     limits = {one: celery.conf[one] for one in ("task_time_limit", "task_soft_time_limit")}
@@ -142,14 +141,14 @@ def _send_task(celery: Any, name: str, args: Any = None, kwargs: Any = None, **o
     request["retries"] = options.get("retries") or 0
     if options.get("eta") is not None:
         request["eta"] = options["eta"].isoformat()
-    body = import_module("kombu.serialization").dumps((args, kwargs, {}), "json")
+    body = CELERY.module("kombu.serialization").dumps((args, kwargs, {}), "json")
     _send(celery, Message(routed["queue"].name, body, request), options.get("countdown"))
     return celery.AsyncResult(request["id"])
 
 
 def _arguments_text(args: Any, kwargs: Any) -> str:
     try:
-        text = import_module("kombu.utils.json").dumps([args, kwargs])
+        text = CELERY.module("kombu.utils.json").dumps([args, kwargs])
     except (TypeError, ValueError):  # The task has another serializer.
         text = json.dumps(values.plain([args, kwargs]))
     return values.shortened(text, _FIELD_BYTES_MAX)
@@ -166,8 +165,10 @@ def _is_uuid(text: str) -> bool:
     return False
 
 
-def _run(task: Any, job: Context) -> None:
-    if bool(task.acks_late) == job._start["acknowledged"]:
+@CELERY.guard
+def _run(task: Any, job: Execution) -> None:
+    assert isinstance(job.start, Start), "a job starts a handler"
+    if bool(task.acks_late) == job.start.acknowledged:
         needed = "After" if task.acks_late else "Before"
         guards.refuse(
             f"the task {task.name} has `acks_late={bool(task.acks_late)}`: "
@@ -176,10 +177,10 @@ def _run(task: Any, job: Context) -> None:
     if stored := files.read_shared(_file_name(task, job.fields)):
         error = _run_message(task, pickle.loads(stored), job.instance)
     else:
-        args, kwargs = import_module("kombu.utils.json").loads(job.fields["arguments"])
+        args, kwargs = CELERY.module("kombu.utils.json").loads(job.fields["arguments"])
         task_id = str(job.fields["task_id"])
         request = {"id": task_id, "retries": job.fields["retries"], "hostname": job.instance}
-        error = celery_messages.trace(task, args, kwargs, request, has_backend=False)
+        error = broker.trace(task, args, kwargs, request, has_backend=False)
     if isinstance(error, tuple(task.throws)):
         raise Refused from error
     if error is not None:
@@ -191,10 +192,10 @@ def _run_message(task: Any, message: Message, instance: str) -> BaseException | 
     hard, soft = message.request["timelimit"]
     worker = SCHEDULER.caller()
     if deadline := deadline_after(soft or settings.task_soft_time_limit or None):
-        worker.alarm = deadline, import_module("celery.exceptions").SoftTimeLimitExceeded()
+        worker.alarm = deadline, CELERY.module("celery.exceptions").SoftTimeLimitExceeded()
     hard_deadline = deadline_after(hard or settings.task_time_limit or None)
 
-    error = celery_messages.run(task, message, instance)
+    error = broker.run(task, message, instance)
     worker.alarm = None
     if has_passed(hard_deadline):
         wire.warn(

@@ -7,8 +7,8 @@ import textwrap
 from collections.abc import Sequence
 from pathlib import Path
 
-from .command import Report, Result
-from .messages import join
+from .command import Result, join
+from .reports import Finding, Race
 
 _WIDTH = 100
 _LABEL_WIDTH = 10
@@ -32,7 +32,7 @@ def _listed(items: Sequence[str], separator: str = ", ") -> str:
     return separator.join([*items[:_LISTED_MAX], *more])
 
 
-def _finding(finding: Report) -> str:
+def _finding(finding: Finding) -> str:
     label = "warning" if finding["severity"] == "warning" else "VIOLATED"
     lines = [_paragraph(label, f"{finding['property']}: {finding['message']}")]
     if "/" in finding["schedule"]:
@@ -53,13 +53,13 @@ def _count(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
-def _tried(report: Report) -> str:
+def _tried(report: Race) -> str:
     return f"{_count(sum(report['tried'].values()), 'schedule')} in {_count(report['runs'], 'run')}"
 
 
-def _limits(report: Report) -> list[str]:
+def _limits(report: Race, uncompared_mocks: Sequence[str]) -> list[str]:
     """Returns the lines that say what was not tried or not compared."""
-    mocks = _listed(report["uncompared_mocks"])
+    mocks = _listed(uncompared_mocks)
     counts = {
         "schedule": sum(report["untried"].values()),
         "later state": report["unexamined_states"],
@@ -78,37 +78,32 @@ def _limits(report: Report) -> list[str]:
     return [_paragraph(label, text) for label, text in lines.items() if text]
 
 
-def messages(result: Result, kind: str) -> list[str]:
-    """Returns the warnings or the notes in the command's error output."""
-    parts = (line.partition(": ") for line in result.stderr.splitlines())
-    return [text for label, _, text in parts if label == kind]
-
-
-def summary(result: Result) -> str:
-    return "\n".join([f"no race in {_tried(result.reports[0])}", *_limits(result.reports[0])])
+def summary(result: Result, uncompared_mocks: Sequence[str]) -> str:
+    report = result.races[0]
+    return "\n".join([f"no race in {_tried(report)}", *_limits(report, uncompared_mocks)])
 
 
 def warnings(result: Result) -> list[str]:
     """Returns the findings after crashes, and the warnings of the program."""
     head = 'a crash leaves work half done; `crashes="fail"` fails the test, "off" tries none'
     return [
-        *(f"{head}\n{_finding(finding)}" for finding in result.reports[0]["findings"]),
-        *messages(result, "warning"),
+        *(f"{head}\n{_finding(finding)}" for finding in result.races[0]["findings"]),
+        *result.messages("warning"),
     ]
 
 
-def failure(result: Result, lost_threads: Sequence[str]) -> str:
-    if not result.reports:
+def failure(result: Result, uncompared_mocks: Sequence[str], lost_threads: Sequence[str]) -> str:
+    if not result.races:
         # Their positions are in a scenario that the user has not written.
         errors = (one for one in result.mistakes if one["severity"] == "error")
         mistakes = ("\n".join([one["message"], *one["help"]]) for one in errors)
         return join(*mistakes, result.stderr.replace("--postgres=DIR", "SPLITBRAIN_POSTGRES=DIR"))
 
-    report = result.reports[0]
+    report = result.races[0]
     doubts = [_paragraph("undecided", doubt) for doubt in report["doubts"][:_LISTED_MAX]]
     if doubts and lost_threads:
         text = f"an actor's process lacks these threads of the fixtures: {_listed(lost_threads)}"
         doubts.append(_paragraph("", f"{text}. If it waits for one, start that in the actor"))
-    lines = [*doubts, _paragraph("tried", _tried(report)), *_limits(report)]
+    lines = [*doubts, _paragraph("tried", _tried(report)), *_limits(report, uncompared_mocks)]
     errors_of_command = result.stderr if "error: " in result.stderr else ""
     return join(errors_of_command, *map(_finding, report["findings"]), "\n".join(lines))

@@ -1,6 +1,6 @@
 """Fills the caches of libraries before the forks, which would each fill them for one request.
 
-Nothing here may run the application's own code, or change what a request does.
+Nothing in `fill_caches` may run the application's own code, or change what a request does.
 """
 
 from __future__ import annotations
@@ -10,6 +10,8 @@ import contextlib
 import sys
 from importlib import import_module
 from typing import Any
+
+from . import DJANGO
 
 #: The modules that Django imports for its first request, error page or template.
 _LATE_MODULES = (
@@ -23,6 +25,19 @@ _LATE_MODULES = (
 _LATE_SETTINGS = ("EMAIL_BACKEND", "MESSAGE_STORAGE")
 #: The packages whose regular expressions most requests need.
 _REQUEST_PACKAGES = tuple(f"django.{one}" for one in ("db", "http", "template", "test", "utils"))
+
+
+@DJANGO.guard
+def prepare_requests() -> None:
+    """Does once what each fork would otherwise do for its first request."""
+    settings = import_module("django.conf").settings
+    import_module("django.db").connections["default"].ops.compiler("SQLCompiler")
+    import_module("django.core.handlers.wsgi").WSGIHandler()
+    import_module("django.template").engines.all()
+    for model in import_module("django.apps").apps.get_models():
+        model._meta.get_fields()
+    if getattr(settings, "ROOT_URLCONF", None):
+        _ = import_module("django.urls").get_resolver().reverse_dict
 
 
 def _import_modules(settings: Any) -> None:

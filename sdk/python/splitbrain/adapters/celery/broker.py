@@ -12,21 +12,26 @@ import re
 import threading
 from collections.abc import Callable
 from datetime import datetime, timezone
-from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-from .. import guards, isolation
-from . import files
-from .models import Correction, Models
-from .redis import links
+from ... import guards
+from ...app import files
+from ...app.models import Correction
+from ...app.redis import links
+from ...app.state import PROCESS
+from . import CELERY
 
 _REVOKED_FILE = "revoked-tasks"
 
 
+@dataclasses.dataclass
 class _Worker:
     #: None until this process gets its first task.
     is_ready: threading.Event | None = None
+
+
+_WORKER = _Worker()
 
 
 @dataclasses.dataclass
@@ -40,7 +45,7 @@ class Message:
     def load(self) -> tuple[Any, dict[str, Any], dict[str, Any]]:
         """Returns the arguments, the keywords, and the callbacks of a chain or a chord."""
         kind, encoding, data = self.body
-        args, kwargs, embedded = import_module("kombu.serialization").loads(
+        args, kwargs, embedded = CELERY.module("kombu.serialization").loads(
             data, kind, encoding, [kind]
         )
         return args, kwargs, embedded
@@ -66,7 +71,7 @@ class _Producer:
     def publish(self, body: Any, *, exchange: Any, routing_key: str, **options: Any) -> None:
         if "task" not in options["headers"]:
             guards.refuse("`task_protocol = 1` is not simulated: remove that setting")
-        serialized = import_module("kombu.serialization").dumps(body, options["serializer"])
+        serialized = CELERY.module("kombu.serialization").dumps(body, options["serializer"])
         exchange = getattr(exchange, "name", exchange)
         route = {"exchange": exchange, "routing_key": routing_key}
         properties = {name: options.get(name) for name in ("correlation_id", "reply_to")}
@@ -113,15 +118,15 @@ def _refuse_results(*_arguments: Any, **_options: Any) -> None:
 
 def _replace_control(module: ModuleType) -> None:
     def broadcast(_control: Any, command: str, arguments: Any = None, **_options: Any) -> None:
-        if not Models.has(Correction.CELERY_CONTROL):
+        if not PROCESS.has(Correction.CELERY_CONTROL):
             return
         if command != "revoke" or arguments["terminate"]:
             name = "terminate" if command == "revoke" else command
             guards.refuse(f"Celery's control command `{name}` is not simulated: mock that call")
-        for task_id in import_module("celery.utils.functional").maybe_list(arguments["task_id"]):
+        for task_id in CELERY.module("celery.utils.functional").maybe_list(arguments["task_id"]):
             files.write_shared(_REVOKED_FILE, f"{task_id}\n".encode(), mode="ab")
 
-    module.Control.broadcast = broadcast
+    CELERY.replace(module.Control, "broadcast", CELERY.guard(broadcast))
 
 
 def replace_broker(module: ModuleType, send: Callable[[Any, Message], None]) -> None:
@@ -135,12 +140,12 @@ def replace_broker(module: ModuleType, send: Callable[[Any, Message], None]) -> 
             message = message._replace(sent_event=None)
             return publish(_Producer(owner.app, send), name, message, **options)
 
-        return send_message
+        return CELERY.guard(send_message)
 
     def get_shared_backend(celery: Any) -> Any:
         if stores_results(celery):
             return get_backend(celery)
-        backend = import_module("celery.backends.base").DisabledBackend(celery)
+        backend = CELERY.module("celery.backends.base").DisabledBackend(celery)
         backend.ensure_chords_allowed = backend.wait_for = backend.get_task_meta = _refuse_results
         return backend
 
@@ -151,29 +156,41 @@ def replace_broker(module: ModuleType, send: Callable[[Any, Message], None]) -> 
         return contextlib.nullcontext(producer or celery.amqp.Producer(connect_to_memory(celery)))
 
     def replace_sender(amqp: ModuleType) -> None:
-        amqp.AMQP.send_task_message = property(create_sender)
+        CELERY.replace(amqp.AMQP, "send_task_message", property(CELERY.guard(create_sender)))
 
-    isolation.on_import("celery.app.control", _replace_control)
-    isolation.on_import("celery.app.amqp", replace_sender)
-    module.Celery._get_backend = get_shared_backend
-    module.Celery._connection = connect_to_memory
-    module.Celery.producer_or_acquire = acquire_producer
+    CELERY.on_import("celery.app.control", _replace_control)
+    CELERY.on_import("celery.app.amqp", replace_sender)
+    CELERY.replace(module.Celery, "_get_backend", CELERY.guard(get_shared_backend))
+    CELERY.replace(module.Celery, "_connection", CELERY.guard(connect_to_memory))
+    CELERY.replace(module.Celery, "producer_or_acquire", CELERY.guard(acquire_producer))
+
+
+def job_name(task: str) -> str:
+    return task.rpartition(".")[2]
+
+
+def import_tasks(celery: Any) -> None:
+    from unittest import mock  # It is slow to import, and only applications with Celery need it.
+
+    # Django's checks, which Celery would run here, may query the database.
+    with mock.patch.dict("os.environ", CELERY_SKIP_CHECKS="1"):
+        celery.loader.import_default_modules()
 
 
 def warm_up(celery: Any) -> None:
     """Imports what each fork would otherwise import for its first task."""
     for name in ("celery.app.amqp", "celery.app.trace", "celery.result", "kombu.transport.memory"):
-        import_module(name)
+        CELERY.module(name)
     if stores_results(celery):
         celery._get_backend()
 
 
 def _start_worker() -> None:
-    if _Worker.is_ready is None:
-        _Worker.is_ready = threading.Event()
-        import_module("celery.signals").worker_process_init.send(sender=None)
-        _Worker.is_ready.set()
-    _Worker.is_ready.wait()
+    if _WORKER.is_ready is None:
+        _WORKER.is_ready = threading.Event()
+        CELERY.module("celery.signals").worker_process_init.send(sender=None)
+        _WORKER.is_ready.set()
+    _WORKER.is_ready.wait()
 
 
 def run(task: Any, message: Message, hostname: str) -> BaseException | None:
@@ -185,7 +202,7 @@ def run(task: Any, message: Message, hostname: str) -> BaseException | None:
     is_revoked = request["id"] in files.read_shared(_REVOKED_FILE).decode().splitlines()
     if is_revoked or (lifetime is not None and lifetime < 0):
         reason = "revoked" if is_revoked else "expired"
-        context = import_module("celery.app.task").Context(request)
+        context = CELERY.module("celery.app.task").Context(request)
         task.backend.mark_as_revoked(request["id"], reason, request=context)
         return None
     return trace(task, args, kwargs, request, has_backend=True)
@@ -194,7 +211,7 @@ def run(task: Any, message: Message, hostname: str) -> BaseException | None:
 def trace(
     task: Any, args: Any, kwargs: Any, request: dict[str, Any], *, has_backend: bool
 ) -> BaseException | None:
-    build_tracer = import_module("celery.app.trace").build_tracer
+    build_tracer = CELERY.module("celery.app.trace").build_tracer
     tracer = build_tracer(task.name, task, eager=not has_backend, app=task.app)
     outcome = tracer(request["id"], args, kwargs, request).info
     if outcome is None or outcome.state in ("RETRY", "IGNORED"):

@@ -5,15 +5,17 @@ from __future__ import annotations
 import os
 import threading
 from contextvars import ContextVar
-from importlib import import_module
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from .. import isolation, sources, wire
-from . import database, files, warm_up
-from .handlers import REGISTRY, Context
-from .models import Correction, Models
+from ... import sources, wire
+from ...app import database, files
+from ...app.handlers import REGISTRY, Execution
+from ...app.models import Correction
+from ...app.state import PROCESS
+from ...patching import Function
+from . import DJANGO, caches, models, warm_up
 
 _ENGINE = "django.db.backends.postgresql"
 #: The options that say where the server is, or how to log in.
@@ -21,6 +23,18 @@ _ADDRESS_OPTIONS = ("host", "port", "service", "passfile", "ssl", "assume_role")
 
 #: The persistent connections of each thread that a threaded server would have idle.
 _idle: list[list[Any]] = []
+#: The test client whose request is being served.
+_CLIENT: ContextVar[object] = ContextVar("client", default=None)
+
+
+def describe() -> None:
+    PROCESS.libraries.carriers.add("django")
+    PROCESS.libraries.object_readers.append(models.read_object)
+    PROCESS.libraries.client_importers.append(caches.import_redis)
+
+
+def install() -> None:
+    caches.warn_of_local_caches()
 
 
 def _redirect(alias: dict[str, Any]) -> None:
@@ -33,30 +47,31 @@ def _redirect(alias: dict[str, Any]) -> None:
     alias.update(HOST=database.HOST, PORT=database.PORT, NAME=database.NAME, USER=database.NAME)
 
 
-def _separate_clients(module: ModuleType) -> None:
+def separate_clients() -> None:
     """Each test client listens to a global signal, and would raise the exceptions of all others."""
-    current: ContextVar[object] = ContextVar("client", default=None)
-    store = module.ClientMixin.store_exc_info
+    DJANGO.on_import("django.test.client", _patch_clients)
 
-    def store_own(client: object, **options: Any) -> None:
-        if current.get() is client:
-            store(client, **options)
 
-    def tracked(request: Any) -> Any:
-        def call(client: object, **options: Any) -> Any:
-            current.set(client)
-            return request(client, **options)
-
-        return call
-
-    module.ClientMixin.store_exc_info = store_own
+def _patch_clients(module: ModuleType) -> None:
+    DJANGO.wrap(module.ClientMixin, "store_exc_info", _store_own_exception)
     for kind in (module.Client, module.AsyncClient):
-        kind.request = tracked(kind.request)
+        DJANGO.wrap(kind, "request", _track_request)
 
 
-def configure(module: str, overrides: dict[str, Any]) -> None:
+def _store_own_exception(store: Function, client: object, /, **options: object) -> None:
+    if _CLIENT.get() is client:
+        store(client, **options)
+
+
+def _track_request(request: Function, client: object, /, **options: object) -> object:
+    _CLIENT.set(client)
+    return request(client, **options)
+
+
+@DJANGO.guard
+def configure(module: str, overrides: dict[str, object]) -> None:
     os.environ["DJANGO_SETTINGS_MODULE"] = module
-    settings = import_module("django.conf").settings
+    settings = DJANGO.module("django.conf").settings
     # The test client names this host.
     settings.ALLOWED_HOSTS = [*settings.ALLOWED_HOSTS, "testserver"]
     sources.claim(module)
@@ -68,32 +83,34 @@ def configure(module: str, overrides: dict[str, Any]) -> None:
     for name, alias in settings.DATABASES.items():
         if "default" in (name, alias.get("TEST", {}).get("MIRROR")):
             _redirect(alias)
-    isolation.on_import("django.test.client", _separate_clients)
-    import_module("django").setup()
-    REGISTRY.before_forks += [_warm_up, warm_up.fill_caches]
+    separate_clients()
+    DJANGO.module("django").setup()
+    REGISTRY.before_forks += [warm_up.prepare_requests, warm_up.fill_caches]
     REGISTRY.before_each.append(_take_connections)
     REGISTRY.after_each.append(_return_connections)
 
 
 def _replace_media(settings: Any) -> None:
     original = settings.MEDIA_ROOT
-    files.Original.media = os.path.abspath(original)
+    PROCESS.original_media = os.path.abspath(original)
     settings.MEDIA_ROOT = files.MEDIA if isinstance(original, str) else Path(files.MEDIA)
 
 
-def _take_connections(context: Context) -> None:
+@DJANGO.guard
+def _take_connections(execution: Execution) -> None:
     """Each execution has a new thread, so it takes over the connections of an idle one."""
-    if context._is_served and _idle:
-        database_module = import_module("django.db")
+    if execution.is_served and _idle:
+        database_module = DJANGO.module("django.db")
         for connection in _idle.pop():
             connection._thread_ident = threading.get_ident()
             database_module.connections[connection.alias] = connection
         database_module.close_old_connections()
 
 
-def _return_connections(context: Context) -> None:
-    connections = import_module("django.db").connections
-    if not (Models.has(Correction.PERSISTENT_CONNECTIONS) and context._is_served):
+@DJANGO.guard
+def _return_connections(execution: Execution) -> None:
+    connections = DJANGO.module("django.db").connections
+    if not (PROCESS.has(Correction.PERSISTENT_CONNECTIONS) and execution.is_served):
         connections.close_all()
         return
 
@@ -108,15 +125,3 @@ def _return_connections(context: Context) -> None:
                 kept.append(connection)
     if kept:
         _idle.append(kept)
-
-
-def _warm_up() -> None:
-    """Does once what each fork would otherwise do for its first request."""
-    settings = import_module("django.conf").settings
-    import_module("django.db").connections["default"].ops.compiler("SQLCompiler")
-    import_module("django.core.handlers.wsgi").WSGIHandler()
-    import_module("django.template").engines.all()
-    for model in import_module("django.apps").apps.get_models():
-        model._meta.get_fields()
-    if getattr(settings, "ROOT_URLCONF", None):
-        _ = import_module("django.urls").get_resolver().reverse_dict

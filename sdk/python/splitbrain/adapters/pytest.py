@@ -9,22 +9,20 @@ from __future__ import annotations
 import contextlib
 import os
 import pdb
-import sys
-import threading
-from collections.abc import Generator
-from importlib import import_module
+from collections.abc import Callable, Generator
 from pathlib import Path
 from typing import Any, NoReturn
 
 import pytest
 
-from .. import debugger, isolation
-from ..app import django_project, files, places
+from ..app import files
 from ..app.inputs import RECORDER
-from ..isolation import Sandbox
-from . import call, plugin
-from .host import halt
+from ..race import call, host
+from ..race.state import TEST
+from .base import Adapter
+from .django import testing as django_testing
 
+PYTEST = Adapter("pytest", "7.0 to 9")
 #: The options that only the user's own pytest acts on, each with the value that turns it off.
 _OPTIONS_OFF: dict[str, object] = {
     "cacheclear": False,
@@ -45,12 +43,6 @@ _OPTIONS_OFF: dict[str, object] = {
 _PLUGINS_OFF = ("rerunfailures",)
 
 
-def _prepare_process() -> None:
-    sys.path[:] = plugin.TEST["path"]
-    vars(threading)["_main_thread"] = threading.current_thread()
-    debugger.Breakpoints.are_active = False
-
-
 def _turn_options_off(config: pytest.Config) -> None:
     options = vars(config.option)
     options.update({name: off for name, off in _OPTIONS_OFF.items() if name in options})
@@ -61,31 +53,29 @@ def _turn_options_off(config: pytest.Config) -> None:
 def migrate() -> None:
     """Applies Django's migrations without the test, so that splitbrain can cache the result. As
     with `--reuse-db`, the test's own fixture then applies what remains, and reports any error."""
-    _prepare_process()
+    host.prepare_for_runner()
     with contextlib.suppress(Exception):
-        config = import_module("_pytest.config")._prepareconfig(plugin.TEST["arguments"])
+        config = PYTEST.module("_pytest.config")._prepareconfig(TEST.description.arguments)
         # Pytest has only looked for the test's file, so an edit of it must keep the cache valid.
-        RECORDER.statuses.pop(plugin.TEST["file"], None)
+        RECORDER.statuses.pop(TEST.description.file, None)
         _turn_options_off(config)
         config._do_configure()
-        config.stash[import_module("pytest_django.plugin").blocking_manager_key].unblock()
-        utilities = import_module("django.test.utils")
-        utilities.setup_test_environment(debug=False)
-        utilities.setup_databases(0, False, aliases={"default"}, serialized_aliases=set())
+        config.stash[PYTEST.module("pytest_django.plugin").blocking_manager_key].unblock()
+        django_testing.create_test_database()
 
 
 def run_test() -> NoReturn:
-    _prepare_process()
-    places.ENTRY_POINTS.add(plugin.TEST["file"])
-    isolation.on_import("django.test.client", django_project._separate_clients)
-    pytest.main(plugin.TEST["arguments"], plugins=[Runner()])
-    _stop("error", f"pytest has ended before the test\n\n{Sandbox.current.effects._printed}")
+    host.prepare_for_runner()
+    TEST.libraries.opaque_packages.update(("_pytest", "pluggy"))
+    pytest.main(TEST.description.arguments, plugins=[Runner()])
+    host.stop("error", f"pytest has ended before the test\n\n{host.printed()}")
 
 
-def _stop(outcome: str, message: str) -> NoReturn:
-    if Sandbox.current.refusal is None:
-        plugin.stop(outcome, message)
-    halt()
+@PYTEST.guard
+def _move_temporary_folders(config: Any) -> None:
+    # This path leads to each run's own copy, unless it is resolved.
+    PYTEST.replace(config._tmp_path_factory, "_basetemp", Path(files.TEMPORARY))
+    PYTEST.replace(config._tmp_path_factory, "_ensure_relative_to_basetemp", os.path.normpath)
 
 
 class Runner:
@@ -106,22 +96,21 @@ class Runner:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_cmdline_main(self, config: pytest.Config) -> Generator[None, Any, None]:
         _turn_options_off(config)
-        config.args = [plugin.TEST["file"]]
+        config.args = [TEST.description.file]
         yield
 
     def pytest_sessionstart(self, session: pytest.Session) -> None:
         pdb.set_trace = self._set_trace
-        # This path leads to each run's own copy, unless it is resolved.
-        factory = vars(session.config)["_tmp_path_factory"]
-        factory._basetemp = Path(files.TEMPORARY)
-        factory._ensure_relative_to_basetemp = os.path.normpath
+        _move_temporary_folders(session.config)
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.failed:
-            _stop("error", f"the test cannot be imported in the simulation\n\n{report.longrepr}")
+            host.stop(
+                "error", f"the test cannot be imported in the simulation\n\n{report.longrepr}"
+            )
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
-        names = plugin.TEST["names"]
+        names = TEST.description.names
         if item.listnames()[-len(names) :] == names:
             self._item = item
 
@@ -129,22 +118,25 @@ class Runner:
     def pytest_runtestloop(self, session: pytest.Session) -> NoReturn:
         item = self._item
         if item is None:
-            _stop("error", "the test has another name in the simulation: give its parameters `ids`")
+            host.stop(
+                "error", "the test has another name in the simulation: give its parameters `ids`"
+            )
         session.items[:] = [item]
-        if plugin.TEST["has_django"]:
+        if TEST.description.has_django:
             item.fixturenames.append("transactional_db")
 
         self._run("a fixture fails", item.ihook.pytest_runtest_setup)
         self._run("the test fails before it calls `race`", item.ihook.pytest_runtest_call)
-        _stop("error", "the test has the fixture `race`, but does not call it")
+        host.stop("error", "the test has the fixture `race`, but does not call it")
 
-    def _run(self, failure: str, hook: Any) -> None:
+    @PYTEST.guard
+    def _run(self, failure: str, hook: Callable[..., object]) -> None:
         try:
             hook(item=self._item)
         except pytest.skip.Exception as outcome:
-            _stop("skip", outcome.msg or "")
+            host.stop("skip", outcome.msg or "")
         except pytest.xfail.Exception as outcome:
-            _stop("xfail", outcome.msg or "")
+            host.stop("xfail", outcome.msg or "")
         except BaseException:
             report = self._item._repr_failure_py(pytest.ExceptionInfo.from_current(), "short")
-            _stop("error", f"{failure}\n\n{report}")
+            host.stop("error", f"{failure}\n\n{report}")
