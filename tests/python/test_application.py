@@ -12,7 +12,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "sdk/python"))
 
 from splitbrain.app import messages
 from splitbrain.launcher import command, exchange, findings
-from splitbrain.race import connections
+from splitbrain.race import connections, settings
+from splitbrain.race.state import TEST
 
 
 class Messages(unittest.TestCase):
@@ -57,10 +58,12 @@ class Sessions(unittest.TestCase):
         return self.session.read_request(query("SELECT 1"))[0]
 
     def test_a_lost_session_gets_its_settings_and_its_transaction_back(self) -> None:
-        self.run_statement("SET search_path = tenant", "SET")
+        self.addCleanup(setattr, TEST, "is_frozen", False)
+        TEST.is_frozen = True
+        self.run_statement("/* tenant 7 */ SET search_path = tenant", "SET")
         self.run_statement("SELECT 2", "SELECT 1")
         self.run_statement("BEGIN", "BEGIN", b"T")
-        expected = [b"startup", query("SET search_path = tenant"), query("BEGIN")]
+        expected = [b"startup", query("/* tenant 7 */ SET search_path = tenant"), query("BEGIN")]
         self.assertEqual(self.restoring_requests(), expected)
 
     def test_a_write_is_uncommitted_until_its_transaction_ends(self) -> None:
@@ -70,6 +73,12 @@ class Sessions(unittest.TestCase):
         self.assertEqual(self.session.uncommitted, "INSERT")
         self.run_statement("COMMIT", "COMMIT")
         self.assertIsNone(self.session.uncommitted)
+
+    def test_the_names_of_custom_settings_come_from_texts_and_parameters(self) -> None:
+        names = settings.custom_names(b'DO $$ BEGIN SET "App".tenant = 1; END $$')
+        names |= settings.custom_names(b"SELECT set_config($1, '1', false)", b"\0\x08app.user\0")
+        names |= settings.custom_names(b"SELECT t.id FROM t")
+        self.assertEqual(names, {"app.tenant", "app.user"})
 
     def test_a_message_may_arrive_in_pieces(self) -> None:
         whole = query("SELECT 1")
@@ -105,4 +114,4 @@ class Launcher(unittest.TestCase):
             "help": ["add it"],
         }
         result = command.Result.of(2, json.dumps([mistake]), "")
-        self.assertEqual(findings.failure(result, [], []), "no table\nadd it")
+        self.assertEqual(findings.Wording(result, "pytest").failure(), "no table\nadd it")

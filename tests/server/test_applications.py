@@ -363,7 +363,7 @@ def test_a_run_does_not_depend_on_how_fast_the_scheduler_is(splitbrain):
     """
 
     def trace(top):
-        output = splitbrain("run", file, program=program(splitbrain, work, top=top))
+        output = splitbrain("run", file, "-v", program=program(splitbrain, work, top=top))
         return output.partition(" · trace ")[2].split()[0]
 
     assert trace("import psycopg" + SLOW_SCHEDULER) == trace("import psycopg")

@@ -106,6 +106,7 @@ INPUTS = {
     "setup": ("'old'", "", "sim.py", PROGRAM.format(value="'new'", top="")),
     "variable": ("os.environ.get('PLAN')", "", "$PLAN", "new"),
     "variable_in_c": ("libc.getenv(b'PLAN')", "", "$PLAN", "new"),
+    "copy_of_all_variables": ("{**os.environ}.get('GITHUB_REF')", "", "$GITHUB_REF", "new"),
     "variable_of_a_job": ("os.getenv('GITHUB_REF')", "", "$GITHUB_REF", "new"),
 }
 

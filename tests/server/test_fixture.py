@@ -30,7 +30,10 @@ def environment(splitbrain):
     kept.update(
         PYTHONDONTWRITEBYTECODE="", PYTHONPYCACHEPREFIX=str(ROOT / "target/python/bytecode")
     )
-    return {**kept, "PATH": f"{Path(SPLITBRAIN).parent}:{kept['PATH']}", "COLUMNS": "160"}
+    kept.update(PATH=f"{Path(SPLITBRAIN).parent}:{kept['PATH']}", COLUMNS="160")
+    # No run has a copy of this folder.
+    with tempfile.TemporaryDirectory(prefix="splitbrain-test-", dir="/dev/shm") as folder:
+        yield {**kept, "REAL_FOLDER": folder}
 
 
 @pytest.fixture
@@ -54,12 +57,21 @@ def shop(starter, environment):  # noqa: F811
     return starter.folder
 
 
+def functions_in(node, path=()):
+    """Yields each function of a module or its classes, with its name for pytest."""
+    for member in node.body:
+        if isinstance(member, ast.ClassDef):
+            yield from functions_in(member, (*path, member.name))
+        elif isinstance(member, ast.FunctionDef | ast.AsyncFunctionDef):
+            yield "::".join([*path, member.name]), member
+
+
 def cases():
-    for project in ("library", "store", "with_redis"):
-        for node in ast.parse((RACING / project / "cases.py").read_text()).body:
-            if getattr(node, "name", "").startswith("test_"):
+    for project in ("library", "store", "with_redis", "plain", "classes"):
+        for name, node in functions_in(ast.parse((RACING / project / "cases.py").read_text())):
+            if node.name.startswith("test_"):
                 expected = ast.get_docstring(node).split(" | ")
-                yield pytest.param(project, node.name, expected, id=f"{project}-{node.name}")
+                yield pytest.param(project, name, expected, id=f"{project}-{node.name}")
 
 
 @pytest.mark.parametrize(("project", "name", "expected"), list(cases()))
@@ -146,7 +158,9 @@ def test_a_machine_that_cannot_race_says_what_it_lacks(run, shop, environment):
 
 def test_a_project_on_sqlite_is_refused(run, shop):
     edit(shop / "shop/settings.py", ("backends.postgresql", "backends.sqlite3"))
-    assert "SetupError: the test uses SQLite" in run(shop)
+    output = run(shop)
+    assert "SetupError: the test uses SQLite" in output
+    assert "SPLITBRAIN_USE_POSTGRESQL = True" in output
 
 
 @pytest.mark.parametrize(

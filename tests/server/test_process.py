@@ -163,7 +163,7 @@ def test_sets_of_objects_and_ids_repeat(splitbrain):
         for objects in (tasks, *([kind() for _ in range(9)] for kind in (Plain, Slotted, concurrent.futures.Future))):
             execute(f"SELECT '{[objects.index(one) for one in set(objects)]} {id(objects)} {id(objects[0])}'")
         await asyncio.wait(tasks)"""
-    outputs = [run(splitbrain, work, top=OBJECTS) for _ in range(2)]
+    outputs = [run(splitbrain, work, top=OBJECTS, flags=["-v"]) for _ in range(2)]
     assert len({one.partition(" · trace ")[2].split()[0] for one in outputs}) == 1
 
 

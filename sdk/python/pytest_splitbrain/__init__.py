@@ -21,14 +21,13 @@ import sys
 import warnings
 from collections.abc import Generator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from . import internals, messages, outcomes, racing
 from .outcomes import Inconclusive, Nondeterminism, SetupError, SplitbrainWarning, Violation
-from .racing import Race
-from .sdk import command, search
+from .sdk import command, interface, search
 from .simulator import Simulator
 
 __all__ = [
@@ -40,6 +39,11 @@ __all__ = [
     "Sweep",
     "Violation",
 ]
+
+if TYPE_CHECKING:
+    from splitbrain.launcher.interface import Race
+else:
+    Race = interface.Race
 
 #: A word of a command.
 Argument = str | os.PathLike[str] | int
@@ -71,6 +75,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "the commands that imports and fixtures may run under `race`, one per line",
         type="linelist",
     )
+    parser.addini(
+        "splitbrain_extensions",
+        "the untrusted extensions of PostgreSQL that the database of `race` starts with",
+        type="args",
+    )
     group = parser.getgroup("splitbrain", "deterministic simulation")
     group.addoption(
         "--splitbrain-seeds",
@@ -91,6 +100,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--splitbrain-schedule", metavar="ID", help="run only this schedule of a test's `race`"
     )
     group.addoption(
+        "--splitbrain-timeout",
+        type=_natural,
+        metavar="SECONDS",
+        help="let an actor of `race` compute for this long between two waits; defaults to 5",
+    )
+    group.addoption(
         "--splitbrain-debug",
         action="store_true",
         help="with one seed or schedule, open pdb where the program calls breakpoint()",
@@ -109,6 +124,8 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError("--splitbrain-seeds must be at least 1")
     if option.splitbrain_budget == 0:
         raise pytest.UsageError("--splitbrain-budget must be at least 1")
+    if option.splitbrain_timeout == 0:
+        raise pytest.UsageError("--splitbrain-timeout must be at least 1")
     is_one_run = option.splitbrain_seed is not None or option.splitbrain_schedule is not None
     if option.splitbrain_debug and not is_one_run:
         raise pytest.UsageError(

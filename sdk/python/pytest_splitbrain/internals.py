@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import shlex
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NoReturn, Protocol
@@ -45,10 +47,25 @@ def new_folder(config: pytest.Config, name: str) -> Path:
 
 def replace_test(item: pytest.Item, run: Callable[[], None]) -> None:
     """Makes pytest call `run` instead of the test and its fixtures."""
-    replacements = {"setup": lambda: None, "runtest": run}
+    replacements = {"setup": lambda: None, "runtest": run, "teardown": lambda: None}
     for name, replacement in replacements.items():
         _attribute(item, name)
         setattr(item, name, replacement)
+
+
+def expects_failure(item: pytest.Item) -> bool:
+    """Returns whether a test or its class has `unittest.expectedFailure`."""
+    owners = (getattr(item, "obj", None), getattr(item, "cls", None))
+    return any(getattr(owner, "__unittest_expecting_failure__", False) for owner in owners)
+
+
+def given_options(config: pytest.Config) -> dict[str, object]:
+    """Returns the options of the command line. `config.option` also has what plugins have stored
+    there, such as a random seed."""
+    parse = _attribute(_attribute(config, "_parser"), "parse_known_args")
+    arguments = [*shlex.split(os.environ.get("PYTEST_ADDOPTS", "")), *config.invocation_params.args]
+    given, defaults = vars(parse(arguments)), vars(parse([]))
+    return {name: value for name, value in given.items() if value != defaults.get(name)}
 
 
 def skip(reason: str) -> NoReturn:

@@ -11,13 +11,12 @@ from pathlib import Path
 import pytest
 
 from . import internals
+from .sdk import search
 
-#: With fewer, a second import of the project costs more than the cache saves.
-_MIGRATIONS_MIN = 30
-#: The beginnings of the options that only select tests or shape the output.
+#: The beginnings of the options that only select or order tests, or shape the output.
 _IRRELEVANT_OPTIONS = (
     *("basetemp", "capture", "color", "file_or_dir", "keyword", "lf", "markexpr", "maxfail"),
-    *("reportchars", "splitbrain_", "tbstyle", "verbose", "xmlpath"),
+    *("randomly_", "reportchars", "splitbrain_", "tbstyle", "verbose", "xmlpath"),
 )
 
 
@@ -51,12 +50,12 @@ def can_run_first(item: pytest.Item) -> bool:
 
     applications = sys.modules["django.apps"].apps.get_app_configs()
     files = [file for one in applications for file in Path(one.path).glob("migrations/[0-9]*.py")]
-    return len(files) >= _MIGRATIONS_MIN
+    return len(files) >= search.CACHED_MIGRATIONS_MIN
 
 
 def digest_of_options(config: pytest.Config) -> str:
     """Covers what the migrations can learn from pytest, including which `conftest.py` it loads."""
-    options = vars(config.option).items()
+    options = internals.given_options(config).items()
     relevant = {
         name: repr(one) for name, one in options if not name.startswith(_IRRELEVANT_OPTIONS)
     }

@@ -6,14 +6,13 @@ import functools
 import os
 import sys
 import warnings
-from collections.abc import Callable, Iterable
-from typing import Literal, NoReturn, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 import pytest
 
 from . import internals, migrations, outcomes
 from .outcomes import SplitbrainWarning
-from .sdk import exchange, search
+from .sdk import exchange, interface, search
 
 #: The plugin that runs the test inside the simulation.
 RUNNER = "splitbrain-race"
@@ -25,28 +24,17 @@ NOTE = "race_note"
 _EARLY_OPTIONS = {"capture": "--capture=no", "pytest_cov": "--no-cov"}
 
 
-class Race(Protocol):
-    """The type of the fixture `race`."""
-
-    def __call__(
-        self,
-        *actors: Callable[[], object],
-        ignore: Iterable[str] = (),
-        allow: Iterable[str] = (),
-        check: Callable[..., object] | None = None,
-        crashes: Literal["warn", "fail", "off"] = "warn",
-    ) -> NoReturn: ...
-
-
 @runtime_checkable
 class Runner(Protocol):
     """The plugin `RUNNER`."""
 
-    def fixture(self, request: pytest.FixtureRequest) -> Race: ...
+    def fixture(self, request: pytest.FixtureRequest) -> interface.Race: ...
 
 
 def is_racing(item: pytest.Item) -> bool:
     """A project may have its own fixture or parameter of that name."""
+    if getattr(getattr(item, "obj", None), interface.MARK, False):
+        return True
     for definition in reversed(internals.fixtures_of(item).get("race", ())):
         if definition.func.__module__ == __package__:
             return True
@@ -63,6 +51,8 @@ def run(item: pytest.Item) -> None:
         internals.skip(outcome.message)
     if outcome.kind == "xfail":
         pytest.xfail(outcome.message)
+    if internals.expects_failure(item):
+        _apply_expected_failure(outcome)
     if outcome.kind != "passed":
         raise outcomes.failure(outcome.kind, outcome.message)
 
@@ -70,6 +60,14 @@ def run(item: pytest.Item) -> None:
     line = (item.location[1] or 0) + 1
     for text in outcome.warnings:
         warnings.warn_explicit(text, SplitbrainWarning, str(item.path), line)
+
+
+def _apply_expected_failure(outcome: search.Outcome) -> None:
+    """Does the work of `unittest.expectedFailure`, for which only a finding is the known bug."""
+    if outcome.kind == "violation":
+        pytest.xfail("expected failure")
+    if outcome.kind == "passed":
+        pytest.fail("Unexpected success", pytrace=False)
 
 
 def _search(item: pytest.Item) -> search.Search:
@@ -102,6 +100,7 @@ def _describe(item: pytest.Item) -> exchange.Description:
     module = item.getparent(pytest.Module)
     assert module is not None, "a test with fixtures is in a module"
     return exchange.Description(
+        runner="pytest",
         arguments=arguments,
         path=list(map(str, sys.path)),
         file=str(item.path),
@@ -119,6 +118,8 @@ def _options(config: pytest.Config) -> search.Options:
         schedule=option.splitbrain_schedule,
         is_debugging=option.splitbrain_debug and option.splitbrain_schedule is not None,
         workers=int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)),
+        timeout_seconds=option.splitbrain_timeout,
+        extensions=config.getini("splitbrain_extensions"),
     )
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
 
-__all__ = ["command", "exchange", "reports", "search"]
+__all__ = ["command", "exchange", "interface", "reports", "search"]
 
 _PACKAGE = f"{__package__}.launcher"
 
@@ -27,6 +27,6 @@ def _load(name: str) -> ModuleType:
 
 
 if TYPE_CHECKING:
-    from splitbrain.launcher import command, exchange, reports, search
+    from splitbrain.launcher import command, exchange, interface, reports, search
 else:
-    command, exchange, reports, search = map(_load, __all__)
+    command, exchange, interface, reports, search = map(_load, __all__)

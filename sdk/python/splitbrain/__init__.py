@@ -3,12 +3,15 @@
     splitbrain sweep register.ron --program 'python3 node.py'
 
 `node` has the classes for the protocol `Process`, and `service` those for the services of a
-`System`. `app` runs an existing application instead, and `race` a pytest test of one. Neither is
-imported here.
+`System`. `app` runs an existing application instead, and `testing` has `race` for `unittest`. Those
+two are not imported here, and neither are the packages behind them: `race`, `launcher`, `adapters`.
 
 The other modules run nodes and services: `loop` is the event loop on virtual time, `isolation`
 keeps nodes apart, `wire` talks to splitbrain, and `runtime` joins these. `clocks`, `entropy`,
 `guards`, `logs` and `debugger` adapt the standard library, by means of `patching`.
+
+Under `race`, pytest starts after this package has been imported. The following word keeps it from
+warning of that: PYTEST_DONT_REWRITE
 """
 
 import sys

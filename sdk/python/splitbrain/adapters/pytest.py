@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import pdb
+import unittest
 from collections.abc import Callable, Generator
 from pathlib import Path
 from typing import Any, NoReturn
@@ -59,6 +60,11 @@ def migrate() -> None:
         # Pytest has only looked for the test's file, so an edit of it must keep the cache valid.
         RECORDER.statuses.pop(TEST.description.file, None)
         _turn_options_off(config)
+        # Its own cache has the names of the tests that have failed last time.
+        if config.pluginmanager.has_plugin("cacheprovider"):
+            RECORDER.skip(str(config.rootpath / config.getini("cache_dir")))
+        # It would write its seed to a file, and a set-up that writes is not cached.
+        config.pluginmanager.set_blocked("randomly")
         config._do_configure()
         config.stash[PYTEST.module("pytest_django.plugin").blocking_manager_key].unblock()
         django_testing.create_test_database()
@@ -115,6 +121,7 @@ class Runner:
             self._item = item
 
     @pytest.hookimpl(tryfirst=True)
+    @PYTEST.guard
     def pytest_runtestloop(self, session: pytest.Session) -> NoReturn:
         item = self._item
         if item is None:
@@ -125,18 +132,27 @@ class Runner:
         if TEST.description.has_django:
             item.fixturenames.append("transactional_db")
 
-        self._run("a fixture fails", item.ihook.pytest_runtest_setup)
-        self._run("the test fails before it calls `race`", item.ihook.pytest_runtest_call)
-        host.stop("error", "the test has the fixture `race`, but does not call it")
+        # This applies the test's own `filterwarnings`.
+        catch_warnings = PYTEST.module("_pytest.warnings").catch_warnings_for_item
+        with catch_warnings(config=item.config, ihook=item.ihook, when="runtest", item=item):
+            self._run("a fixture fails", item.ihook.pytest_runtest_setup)
+            self._run(host.EARLY_FAILURE, item.ihook.pytest_runtest_call)
+        host.stop("error", host.NO_CALL)
 
     @PYTEST.guard
     def _run(self, failure: str, hook: Callable[..., object]) -> None:
         try:
             hook(item=self._item)
-        except pytest.skip.Exception as outcome:
-            host.stop("skip", outcome.msg or "")
+            # A `TestCase` reports its exceptions instead of raising them.
+            for reported in getattr(self._item, "_excinfo", None) or ():
+                raise reported.value
+        except (pytest.skip.Exception, unittest.SkipTest) as outcome:
+            host.stop("skip", str(outcome))
         except pytest.xfail.Exception as outcome:
-            host.stop("xfail", outcome.msg or "")
+            # With `expectedFailure`, any exception before the call would count as the known bug.
+            if not isinstance(self._item.instance, unittest.TestCase) or outcome.msg:
+                host.stop("xfail", outcome.msg or "")
+            host.stop("error", f"{failure}: remove `expectedFailure` to see the exception")
         except BaseException:
             report = self._item._repr_failure_py(pytest.ExceptionInfo.from_current(), "short")
             host.stop("error", f"{failure}\n\n{report}")

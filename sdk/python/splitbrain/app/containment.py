@@ -7,7 +7,6 @@ sockets are checked in Python's sockets, and by the adapters of the drivers.
 from __future__ import annotations
 
 import os
-import signal
 import socket
 import sys
 from collections.abc import Mapping
@@ -112,12 +111,6 @@ def _look_up(name: str) -> str:
     return "127.0.0.1"
 
 
-def _refuse_alarm(*arguments: Any) -> Any:
-    if arguments[-1 if len(arguments) == 1 else 1]:
-        guards.refuse("a signal timer does not use virtual time: use a timeout of the client")
-    return 0 if len(arguments) == 1 else (0.0, 0.0)
-
-
 def install() -> None:
     PROCESS.policy.own_sockets.add(database.SOCKET)
     seccomp.deny_network()
@@ -125,5 +118,3 @@ def install() -> None:
     patching.redirect(socket.gethostname, lambda: PROCESS.host)
     patching.redirect(socket.getfqdn, lambda name="": name or PROCESS.host)
     patching.redirect(socket.gethostbyname, _look_up)
-    patching.redirect(signal.alarm, _refuse_alarm)
-    patching.redirect(signal.setitimer, _refuse_alarm)

@@ -100,6 +100,11 @@ def changed_name(event: str, arguments: tuple[Any, ...]) -> str | None:
     return name
 
 
+def _is_bytecode(path: str) -> bool:
+    prefix = sys.pycache_prefix
+    return "__pycache__" in path or (prefix is not None and overlays.is_within(path, prefix))
+
+
 class Run:
     """The files of one run."""
 
@@ -136,15 +141,18 @@ class Run:
             overlays.unmount(view)
         shutil.rmtree(self._storage, ignore_errors=True)
 
-    def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
-        name = changed_name(event, arguments)
-        if name is None:
-            return
-
+    def outliving_path(self, name: str) -> str | None:
+        """Returns the real path of a file, unless changes of it end with the run."""
+        if name.startswith(tuple(PROCESS.policy.own_folders)):
+            return None
         path = os.path.realpath(name)
         is_private = any(overlays.is_within(path, one) for one in self._private)
         is_shared_memory = overlays.is_within(path, "/dev/shm")
-        if (is_shared_memory or not is_private) and "__pycache__" not in path:
+        return path if (is_shared_memory or not is_private) and not _is_bytecode(path) else None
+
+    def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
+        name = changed_name(event, arguments)
+        if name is not None and (path := self.outliving_path(name)):
             wire.warn(
                 f"the application writes {path}, which outlives the run, so a seed may depend on "
                 "earlier ones: put it below `tempfile.gettempdir()`"

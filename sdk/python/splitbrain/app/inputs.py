@@ -6,6 +6,7 @@ The record has the first answer to each question, because a later one may not be
 from __future__ import annotations
 
 import contextlib
+import glob
 import os
 import stat
 import sys
@@ -22,6 +23,8 @@ _METADATA_SEARCHERS = ("importlib.metadata", "importlib_metadata")
 #: These stand for all names in a folder, and for those of the metadata of packages.
 ALL_NAMES, METADATA = "*", "*-info"
 _MACHINE = ("/proc/", "/sys/", "/dev/null", "/dev/tty", "/dev/std", "/dev/urandom")
+#: Running the tests creates these, and no set-up depends on them.
+_CACHE_FOLDERS = ("__pycache__/", ".pytest_cache/")
 
 
 def status_of(path: str) -> list[object]:
@@ -42,7 +45,7 @@ def listing_of(folder: str) -> list[str]:
             names = [one.name + "/" * one.is_dir() for one in entries]
     except (OSError, ValueError):
         return []
-    return sorted(name for name in names if name != "__pycache__/")
+    return sorted(name for name in names if name not in _CACHE_FOLDERS)
 
 
 class Recorder:
@@ -54,10 +57,15 @@ class Recorder:
         #: What was looked for in each folder: modules, `METADATA` or `ALL_NAMES`.
         self.sought: dict[str, set[str]] = {}
         self.variables: set[str] = set()
+        #: Whether code has gone through all variables, and so has also learnt which are absent.
+        self.has_listed_variables = False
         #: The reason that the record may be incomplete.
         self.gap: str | None = None
         self.is_on = False
-        self._project = {os.getcwd(), os.path.abspath(sys.path[0])}
+        # Under `race`, the first folder of the path has the SDK, and perhaps all other packages.
+        self._project = {os.getcwd()}
+        if not glob.glob(os.path.join(glob.escape(sys.path[0]), "*.dist-info")):
+            self._project.add(os.path.abspath(sys.path[0]))
         self._skipped: tuple[str, ...] = _MACHINE
         self._watcher: native_io.Watcher | None = None
 
@@ -195,8 +203,14 @@ def install() -> None:
             RECORDER.variables.add(os.fsdecode(name))
         return get(environment, name)
 
+    def list_variables(environment: Any) -> Any:
+        if RECORDER.is_on and not _is_copied_for_cgi():
+            RECORDER.has_listed_variables = True
+        return iterate(environment)
+
     find = FileFinder.find_spec
-    get = type(os.environ).__getitem__
+    get, iterate = type(os.environ).__getitem__, type(os.environ).__iter__
+    patching.set_attribute(type(os.environ), "__iter__", list_variables)
     patching.set_attribute(FileFinder, "find_spec", find_spec)
     patching.set_attribute(type(os.environ), "__getitem__", get_variable)
     for function in (os.stat, os.lstat, os.access, os.readlink):

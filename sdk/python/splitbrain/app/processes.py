@@ -1,7 +1,8 @@
 """Makes process ids and signals virtual.
 
 Each instance is a host of its own, with three processes: init, the process of the import, and its
-fork for this boot. So the id of another instance, or of an earlier boot, names no process.
+fork for this boot. So the id of another instance, or of an earlier boot, names no process. Under
+`race`, the instances are the workers of one machine instead, and see each other's current ids.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import errno
+import math
 import operator
 import os
 import resource
@@ -20,11 +22,15 @@ import zlib
 from typing import Any
 
 from .. import guards, patching
-from . import seccomp
+from ..isolation import Sandbox
+from . import files, seccomp
 from .messages import Boot
 from .models import Correction
+from .scheduler import SCHEDULER, Alarm, Worker, deadline_after
 from .state import FIRST_BOOT_PID, IMPORT_PID, INIT_PID, PROCESS, REAL
 
+#: The name of the alarm behind SIGALRM.
+_TIMER = "SIGALRM"
 _IGNORED_BY_DEFAULT = (signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH)
 
 
@@ -35,6 +41,9 @@ class _Signals:
     wakeup: int = -1
     #: The process of each descriptor from `pidfd_open`.
     descriptors: dict[int, int] = dataclasses.field(default_factory=dict)
+    #: The thread that has started the timer of SIGALRM, and the seconds after which that repeats.
+    timer_thread: Worker | None = None
+    timer_interval: float = 0.0
 
 
 _SIGNALS = _Signals()
@@ -47,6 +56,13 @@ def boot(event: Boot) -> None:
     PROCESS.host, PROCESS.parent = event.name, IMPORT_PID
     PROCESS.is_in_run = event.role != "setup"
     PROCESS.pid = FIRST_BOOT_PID + offset + event.incarnation
+
+
+def announce(event: Boot) -> None:
+    """Shows this process to the other instances of its run, in place of its previous boot."""
+    files.write_shared(f"pid-{PROCESS.pid}", b"running")
+    if event.incarnation > 0:
+        files.write_shared(f"pid-{PROCESS.pid - 1}", b"")
 
 
 def _first_offset(instance: str) -> int:
@@ -62,7 +78,8 @@ def _error(number: int) -> OSError:
 
 def _find(pid: int) -> int:
     """Returns the id of an existing process. Zero stands for the caller."""
-    if operator.index(pid) not in (0, PROCESS.pid, IMPORT_PID, INIT_PID):
+    is_own = operator.index(pid) in (0, PROCESS.pid, IMPORT_PID, INIT_PID)
+    if not is_own and not files.read_shared(f"pid-{pid}"):
         raise _error(errno.ESRCH)
     return pid or PROCESS.pid
 
@@ -75,8 +92,10 @@ def _kill(pid: int, number: int, /) -> None:
     if number == 0:
         return
     if target != PROCESS.pid:
+        is_ancestor = target in (IMPORT_PID, INIT_PID)
+        receiver = "the process that started it" if is_ancestor else "another worker"
         guards.refuse(
-            f"the application sends {_name(number)} to the process that started it, "
+            f"the application sends {_name(number)} to {receiver}, "
             "which is not simulated: use a `Crash` fault"
         )
     _deliver(number)
@@ -98,6 +117,39 @@ def _deliver(number: int) -> None:
             f"the application sends itself {_name(number)}, which would stop its process: "
             "handle the signal, or use a `Crash` fault"
         )
+
+
+def _get_timer(which: int, /) -> tuple[float, float]:
+    """Returns the seconds until SIGALRM, and its interval."""
+    thread = _SIGNALS.timer_thread
+    if which != signal.ITIMER_REAL or thread is None or _TIMER not in thread.alarms:
+        return 0.0, 0.0
+    return (thread.alarms[_TIMER].deadline - Sandbox.current.uptime) / 1e9, _SIGNALS.timer_interval
+
+
+def _set_timer(which: int, seconds: float, interval: float = 0.0, /) -> tuple[float, float]:
+    """The signal interrupts the calling thread, which stands for the main one."""
+    if which != signal.ITIMER_REAL:
+        if seconds:
+            guards.refuse("code takes no virtual time, so only ITIMER_REAL can fire: use that")
+        return 0.0, 0.0
+
+    previous = _get_timer(which)
+    if _SIGNALS.timer_thread is not None:
+        _SIGNALS.timer_thread.alarms.pop(_TIMER, None)
+    if (deadline := deadline_after(seconds or None)) is not None:
+        _SIGNALS.timer_thread, _SIGNALS.timer_interval = SCHEDULER.caller(), interval
+        _SIGNALS.timer_thread.alarms[_TIMER] = Alarm(deadline, _ring_timer)
+    return previous
+
+
+def _ring_timer() -> None:
+    _set_timer(signal.ITIMER_REAL, _SIGNALS.timer_interval, _SIGNALS.timer_interval)
+    _deliver(signal.SIGALRM)
+
+
+def _alarm(seconds: int, /) -> int:
+    return math.ceil(_set_timer(signal.ITIMER_REAL, seconds)[0])
 
 
 def _kill_thread(ident: int, number: int, /) -> None:
@@ -154,6 +206,9 @@ def install() -> None:
         (os, "setpgid"): lambda _pid, _group: None,
         (os, "killpg"): _kill,
         (os, "pidfd_open"): _open_descriptor,
+        (signal, "alarm"): _alarm,
+        (signal, "getitimer"): _get_timer,
+        (signal, "setitimer"): _set_timer,
         (signal, "pidfd_send_signal"): _kill_descriptor,
         (signal, "pthread_kill"): _kill_thread,
         (signal, "raise_signal"): lambda number: _kill(0, number),

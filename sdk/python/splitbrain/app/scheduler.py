@@ -7,6 +7,7 @@ thread. Nothing preempts it, so only waits are points at which another thread ca
 from __future__ import annotations
 
 import contextvars
+import io
 import itertools
 import math
 import os
@@ -14,7 +15,7 @@ import sys
 from collections import deque
 from collections.abc import Callable
 from types import FrameType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from .. import debugger, guards
 from ..isolation import Sandbox
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from .handlers import Execution
     from .polling import Streak
 
-#: A thread that sleeps in the kernel for this many checks is blocked outside the simulation.
+#: If all threads sleep in the kernel for this many checks, one is blocked outside the simulation.
 BLOCKED_CHECKS, CHECK_SECONDS = 10, 0.1
 #: The longest delay in seconds, about 100 years.
 DELAY_MAX = 3e9
@@ -42,6 +43,15 @@ class Blocked(Exception):
         self.frame = frame
 
 
+class Alarm(NamedTuple):
+    """It interrupts a thread's wait, as a signal does."""
+
+    #: An uptime.
+    deadline: int
+    #: Runs in that thread, and may raise an exception.
+    ring: Callable[[], None]
+
+
 class Worker:
     """A thread of the application."""
 
@@ -57,8 +67,14 @@ class Worker:
         self.has_returned = False
         #: What `polling` has seen since the thread last parked.
         self.streak: Streak | None = None
-        #: An uptime at which its wait ends with this exception, as after a signal.
-        self.alarm: tuple[int, Exception] | None = None
+        #: By the name of what has set them.
+        self.alarms: dict[str, Alarm] = {}
+
+    def ring_alarms(self) -> None:
+        for name, alarm in list(self.alarms.items()):
+            if has_passed(alarm.deadline):
+                del self.alarms[name]
+                alarm.ring()
 
 
 class Scheduler:
@@ -128,8 +144,8 @@ class Scheduler:
         """Suspends the calling thread until `wake`, the deadline, or a successful test."""
         worker = self.caller()
         worker.streak = None
-        if worker.alarm is not None and (deadline is None or worker.alarm[0] < deadline):
-            deadline = worker.alarm[0]
+        for alarm in worker.alarms.values():
+            deadline = alarm.deadline if deadline is None else min(deadline, alarm.deadline)
         if deadline is not None:
             self._deadlines[worker] = deadline
         if test is not None:
@@ -137,12 +153,11 @@ class Scheduler:
         worker.frame, worker.origin = sys._getframe(1), ORIGIN.get()
         if worker is self.importer:
             self._run_for_import(worker)
-            return
-        self._baton.release()
-        worker.gate.acquire()
-        if (alarm := worker.alarm) is not None and has_passed(alarm[0]):
-            worker.alarm = None
-            raise alarm[1]
+        else:
+            self._baton.release()
+            worker.gate.acquire()
+        if worker.alarms:
+            worker.ring_alarms()
 
     def wake(self, worker: Worker) -> None:
         if worker.frame is not None:
@@ -214,7 +229,7 @@ class Scheduler:
                 worker.gate.release()
             else:
                 REAL.start_thread(self._run_thread, (worker,))
-            self._await_baton(worker)
+            self._await_baton()
         if worker.has_returned:
             self._await_exit(worker)
 
@@ -225,10 +240,10 @@ class Scheduler:
             if self._baton.acquire(timeout=0.00005):
                 return
 
-    def _await_baton(self, worker: Worker) -> None:
+    def _await_baton(self) -> None:
         idle_checks, activity = 0, ""
         while not self._baton.acquire(timeout=CHECK_SECONDS):
-            before, activity = activity, _activity(worker)
+            before, activity = activity, _activity()
             idle_checks = idle_checks + 1 if activity and activity == before else 0
             if idle_checks == BLOCKED_CHECKS and not debugger.IS_ENABLED:
                 raise Blocked(self.running_frame())
@@ -250,14 +265,20 @@ class Scheduler:
         worker.gate.acquire()
 
 
-def _activity(worker: Worker) -> str:
-    """Returns the processor time of a thread that sleeps in the kernel, and otherwise nothing."""
-    try:
-        with open(f"/proc/self/task/{worker.native_id}/stat") as file:
-            fields = file.read().rpartition(") ")[2].split()
-    except OSError:
-        return ""
-    return " ".join(fields[11:13]) if fields[0] == "S" else ""
+def _activity() -> str:
+    """Returns the processor time of the other threads if all sleep in the kernel, and otherwise
+    nothing. A thread may wait for native ones that compute, such as those of a password hasher."""
+    times = []
+    for thread in sorted(set(os.listdir("/proc/self/task")) - {str(REAL.get_native_id())}):
+        try:
+            with io.FileIO(f"/proc/self/task/{thread}/stat") as file:
+                fields = file.readall().decode(errors="replace").rpartition(") ")[2].split()
+        except OSError:
+            return ""
+        if fields[:1] != ["S"]:
+            return ""
+        times += [thread, *fields[11:13]]
+    return " ".join(times)
 
 
 def nanoseconds(seconds: float) -> int:

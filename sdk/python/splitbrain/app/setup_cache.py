@@ -28,7 +28,7 @@ from .inputs import RECORDER
 from .messages import CacheSetup, CheckCache, RefuseCache, Setup
 
 #: Variables that differ between commands, and that no set-up may depend on.
-_IGNORED = re.compile(r"PYTEST_.*|SPLITBRAIN_(RACE.*|SCRATCH|CACHE|FRESH)")
+_IGNORED = re.compile(r"PYTEST_.*|SPLITBRAIN_(RACE.*|SCRATCH|CACHE|FRESH|BUDGET|SCHEDULE|TIMEOUT)")
 #: Variables that count only if Python code reads them.
 _VOLATILE = re.compile(
     r"_|OLDPWD|SHLVL|COLUMNS|LINES|HOSTNAME|WINDOWID|STY|GPG_TTY|INVOCATION_ID|JOURNAL_STREAM"
@@ -63,6 +63,7 @@ class _Questions(TypedDict):
     #: What was looked for in each folder.
     searches: dict[str, list[str]]
     variables: list[str]
+    lists_variables: bool
 
 
 _BEGINNING = _Beginning(dict(os.environ), os.getcwd())
@@ -157,6 +158,9 @@ def _digest_answers(
             [status_of(path) for path in questions["statuses"]],
             [_matching(listing_of(folder), set(sought)) for folder, sought in searches],
             [_BEGINNING.environment.get(name) for name in questions["variables"]],
+            sorted(filter(_VOLATILE.fullmatch, _BEGINNING.environment))
+            if questions["lists_variables"]
+            else None,
         ]
     )
 
@@ -210,6 +214,7 @@ def end_setup(has_warnings: bool) -> CacheSetup | RefuseCache | None:
         "statuses": sorted(RECORDER.statuses),
         "searches": {folder: sorted(sought) for folder, sought in RECORDER.sought.items()},
         "variables": sorted(filter(_VOLATILE.fullmatch, RECORDER.variables)),
+        "lists_variables": RECORDER.has_listed_variables,
     }
     answers = _digest_answers(
         questions, RECORDER.statuses.__getitem__, RECORDER.listings.__getitem__

@@ -32,6 +32,8 @@ class Policy:
     command_advice: str = 'allow it with app.command("{}")'
     #: The Unix sockets that the SDK itself listens on.
     own_sockets: set[str] = dataclasses.field(default_factory=set)
+    #: The paths through which the SDK itself writes outside the run.
+    own_folders: set[str] = dataclasses.field(default_factory=set)
     #: The stores in memory that all instances share, and that therefore need no warning.
     shared_stores: set[str] = dataclasses.field(default_factory=set)
     #: The files that only start the application, such as a test. A library's place omits them.

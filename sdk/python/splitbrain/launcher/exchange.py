@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import hashlib
 import io
 import json
 import os
@@ -12,13 +13,27 @@ from typing import Literal
 #: The environment variable with the path of the folder.
 FOLDER_VARIABLE = "SPLITBRAIN_RACE_FOLDER"
 SCENARIO = "race.ron"
+#: The environment variable with the untrusted extensions that the database starts with.
+EXTENSIONS_VARIABLE = "SPLITBRAIN_EXTENSIONS"
+
+Runner = Literal["pytest", "unittest"]
+
+
+def setting(runner: Runner, name: str) -> str:
+    """Returns how the user of a runner spells a setting, such as `budget`."""
+    if runner == "unittest":
+        return f"the variable SPLITBRAIN_{name.upper()}"
+    if name in ("commands", "extensions"):
+        return f"`splitbrain_{name}` in pytest's configuration"
+    return f"--splitbrain-{name}"
 
 
 @dataclasses.dataclass(frozen=True)
 class Description:
     """How to run the test again."""
 
-    #: The arguments of the test runner.
+    runner: Runner
+    #: The arguments of pytest, or for another runner those of the interpreter.
     arguments: list[str]
     #: The value of `sys.path`.
     path: list[str]
@@ -48,6 +63,8 @@ class Folder:
 
     def __init__(self, path: str) -> None:
         self._descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+        #: The start of the path of each file.
+        self.prefix = f"/proc/self/fd/{self._descriptor}/"
 
     def close(self) -> None:
         os.close(self._descriptor)
@@ -86,23 +103,55 @@ class Folder:
         self._write(f"{name}.mock", "")
 
     def uncompared_mocks(self) -> list[str]:
-        names = os.listdir(self._descriptor)
-        return sorted(name.removesuffix(".mock") for name in names if name.endswith(".mock"))
+        return [name.removesuffix(".mock") for name in self._names(".mock")]
+
+    def note_real_write(self, path: str) -> None:
+        """Takes a file that a run changes, and that outlives the run."""
+        if not self._read(name := f"{_digest(path)}.written"):
+            self._write(name, path)
+
+    def note_real_read(self, path: str) -> None:
+        if self._read(f"{_digest(path)}.written"):
+            self._write(f"{_digest(path)}.reread", path)
+
+    def reread_files(self) -> list[str]:
+        """Returns the real files that a run has read after it or another run had changed them."""
+        return sorted(self._read(name) for name in self._names(".reread"))
+
+    def open_stacks(self) -> int:
+        """Returns the descriptor to which a process writes its stacks when its time is up."""
+        return self._open("stacks", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+
+    def stacks(self) -> str:
+        return self._read("stacks")
+
+    def _names(self, suffix: str) -> list[str]:
+        return sorted(name for name in os.listdir(self._descriptor) if name.endswith(suffix))
+
+    def _path(self, name: str) -> str:
+        return f"{self.prefix}{name}"
+
+    def _open(self, name: str, flags: int) -> int:
+        return os.open(self._path(name), flags, 0o600)
 
     def _read(self, name: str) -> str:
         """A missing file is empty. `FileIO` also works in a test that mocks `open`."""
-        with contextlib.suppress(FileNotFoundError):
-            descriptor = os.open(name, os.O_RDONLY, dir_fd=self._descriptor)
-            with io.FileIO(descriptor) as file:
-                return file.readall().decode()
+        with (
+            contextlib.suppress(FileNotFoundError),
+            io.FileIO(self._open(name, os.O_RDONLY)) as file,
+        ):
+            return file.readall().decode(errors="replace")
         return ""
 
     def _write(self, name: str, text: str) -> None:
         """Replaces a file at once, because the other side may be reading it."""
         # Inside the simulation, `os.getpid` is virtual.
         draft = f"{name}.{os.readlink('/proc/self')}"
-        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-        descriptor = os.open(draft, flags, 0o600, dir_fd=self._descriptor)
+        descriptor = self._open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
         with io.BufferedWriter(io.FileIO(descriptor, "w")) as file:
-            file.write(text.encode())
-        os.rename(draft, name, src_dir_fd=self._descriptor, dst_dir_fd=self._descriptor)
+            file.write(text.encode(errors="replace"))
+        os.rename(self._path(draft), self._path(name))
+
+
+def _digest(path: str) -> str:
+    return hashlib.sha256(os.fsencode(path)).hexdigest()

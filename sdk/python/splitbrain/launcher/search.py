@@ -3,20 +3,27 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import dataclasses
+import functools
 import os
+import select
 import shlex
+import signal
 import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Literal
+from typing import IO, Literal
 
 from . import command, exchange, findings
 from .command import FailureKind, Result
 
 BUDGET_DEFAULT = 1000
+#: With fewer migrations, a second import of the project costs more than their cache saves.
+CACHED_MIGRATIONS_MIN = 30
 
 _PROGRAM = Path(__file__).resolve().parents[1] / "race/__main__.py"
 #: Loading this runs the test up to its call, which then writes the real scenario.
@@ -35,6 +42,7 @@ _POLL_SECONDS = 0.1
 #: The intervals of the progress on a terminal, and in a log.
 _TERMINAL_SECONDS = 2
 _LOG_SECONDS = 30
+_PR_SET_PDEATHSIG = 1
 
 
 @dataclasses.dataclass(frozen=True)
@@ -46,6 +54,10 @@ class Options:
     is_debugging: bool = False
     #: The number of test processes that share the machine.
     workers: int = 1
+    #: The time for which an actor may compute between two waits, instead of splitbrain's default.
+    timeout_seconds: int | None = None
+    #: The untrusted extensions to create, besides those in the environment.
+    extensions: Sequence[str] = ()
 
 
 @dataclasses.dataclass(frozen=True)
@@ -106,13 +118,13 @@ class Search:
             folder.write_scenario(_FIRST_SCENARIO)
             folder.describe(self.description)
             result = self._execute([executable, *self._arguments()], folder)
-            return _outcome(result, folder)
+            return self._outcome(result, folder)
 
     def _arguments(self) -> list[str]:
         # The program's arguments are a part of the key under which its migrations are cached.
         program = [sys.executable, str(_PROGRAM), self.cache_key]
         binaries = os.environ.get("SPLITBRAIN_POSTGRES")
-        schedule = self.options.schedule
+        schedule, timeout = self.options.schedule, self.options.timeout_seconds
         return [
             *("race", str(self.output / exchange.SCENARIO), "--format=json", "--color=never"),
             f"--test={shlex.join(self.test_command)}",
@@ -120,6 +132,7 @@ class Search:
             f"--postgres={binaries}" if binaries else "--postgres",
             f"--jobs={max(1, len(os.sched_getaffinity(0)) // self.options.workers)}",
             f"--budget={self.options.budget}" if schedule is None else f"--schedule={schedule}",
+            *([] if timeout is None else [f"--program-timeout={timeout}s"]),
         ]
 
     def _environment(self) -> dict[str, str]:
@@ -127,44 +140,78 @@ class Search:
         environment.pop(command.DEBUG_VARIABLE, None)
         if self.options.is_debugging:
             environment[command.DEBUG_VARIABLE] = "1"
+        if self.options.extensions:
+            listed = [environment.get(exchange.EXTENSIONS_VARIABLE, ""), *self.options.extensions]
+            environment[exchange.EXTENSIONS_VARIABLE] = ",".join(filter(None, listed))
         return environment
 
     def _execute(self, arguments: list[str], folder: exchange.Folder) -> Result:
-        with subprocess.Popen(
-            arguments,
-            cwd=self.working_directory,
-            env=self._environment(),
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            encoding="utf-8",
-            errors="replace",
-        ) as process:
+        prctl = ctypes.CDLL(None).prctl
+        with tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
+            process = subprocess.Popen(
+                arguments,
+                cwd=self.working_directory,
+                env=self._environment(),
+                stdin=subprocess.DEVNULL,
+                stdout=stdout,
+                stderr=stderr,
+                preexec_fn=functools.partial(_end_with_parent, prctl, os.getpid()),
+            )
             try:
-                while folder.reason_to_stop() is None:
-                    with contextlib.suppress(subprocess.TimeoutExpired):
-                        stdout, stderr = process.communicate(timeout=_POLL_SECONDS)
-                        return Result.of(process.returncode, stdout, stderr)
+                while process.poll() is None and folder.reason_to_stop() is None:
+                    # The test's set-up may have frozen the clock, or mocked `time.sleep`.
+                    select.select([], [], [], _POLL_SECONDS)
                     if not self.options.is_debugging:
                         self.progress.show(self._state(folder.runs()))
             finally:
-                # Its servers and folders end with it.
+                # Its servers, programs and folders end with it.
                 process.kill()
+                process.wait()
                 self.progress.clear()
-        return Result.of(process.returncode, "", "")
+            return Result.of(process.returncode, _text_of(stdout), _text_of(stderr))
 
     def _state(self, runs: int) -> str:
         if runs == 0:
             return "running the fixtures"
         return f"{min(runs, self.options.budget)} of at most {self.options.budget} runs"
 
+    def _outcome(self, result: Result, folder: exchange.Folder) -> Outcome:
+        if (stop := folder.reason_to_stop()) is not None:
+            return Outcome(stop.kind, stop.message)
 
-def _outcome(result: Result, folder: exchange.Folder) -> Outcome:
-    if (stop := folder.reason_to_stop()) is not None:
-        return Outcome(stop.kind, stop.message)
+        runner, notes = self.description.runner, result.messages("note")
+        if runner == "unittest":
+            self._repeat_with_variable(result)
+        wording = findings.Wording(result, runner, folder.uncompared_mocks(), folder.lost_threads())
+        if result.has_passed:
+            return Outcome("passed", wording.summary(), wording.warnings(), notes)
 
-    notes, mocks = result.messages("note"), folder.uncompared_mocks()
-    if not result.has_passed:
-        message = findings.failure(result, mocks, folder.lost_threads())
-        return Outcome(result.failure_kind(), message, notes=notes)
-    return Outcome("passed", findings.summary(result, mocks), findings.warnings(result), notes)
+        # Both make splitbrain report a failure that says nothing about a race.
+        if stacks := folder.stacks():
+            return Outcome("error", findings.slow_code(stacks, runner), notes=notes)
+        if paths := folder.reread_files():
+            message = command.join(findings.real_files(paths), wording.failure())
+            return Outcome("error", message, notes=notes)
+        return Outcome(result.failure_kind(), wording.failure(), notes=notes)
+
+    def _repeat_with_variable(self, result: Result) -> None:
+        """Splitbrain writes the command of a finding with an option that only pytest has."""
+        for finding in (one for race in result.races for one in race["findings"]):
+            variable = f"SPLITBRAIN_SCHEDULE={shlex.quote(finding['schedule'])}"
+            written, right = finding["command"], f"{variable} {shlex.join(self.test_command)}"
+            finding["command"] = right
+            if finding["report"] is not None:
+                page = Path(finding["report"])
+                page.write_bytes(page.read_bytes().replace(written.encode(), right.encode()))
+
+
+def _end_with_parent(prctl: Callable[..., int], parent: int) -> None:
+    """Runs in the new process. The kernel then kills it, however the test runner ends."""
+    prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+    if os.getppid() != parent:
+        os._exit(1)
+
+
+def _text_of(file: IO[bytes]) -> str:
+    file.seek(0)
+    return file.read().decode(errors="replace")

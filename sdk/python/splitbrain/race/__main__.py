@@ -18,6 +18,8 @@ def main() -> None:
     if os.path.exists(relay.address()):
         relay.serve(wire.WIRE)
     else:
+        # This import takes over the process, so it must be complete before any other.
+        import splitbrain.app  # noqa: F401
         from splitbrain.race import program
 
         program.serve(wire.WIRE)

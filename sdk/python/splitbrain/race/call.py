@@ -16,7 +16,7 @@ from typing import Any, NoReturn
 from ..app import places
 from ..app.redis import links
 from ..app.scheduler import SCHEDULER, deadline_after
-from . import databases, executions, freezing, objects, resources, scenario
+from . import databases, executions, freezing, objects, resources, scenario, sqlite
 from .checking import Check
 from .host import reject
 from .state import TEST
@@ -57,7 +57,9 @@ class Race:
         for prepare in TEST.libraries.before_freezing:
             prepare()
         loaded = objects.Loaded(named, check)
+        TEST.host.listener.save_settings()
         TEST.is_frozen = True
+        sqlite.watch_open_connections(gc.get_objects())
         snapshot = resources.Snapshot(gc.get_objects())
 
         title = TEST.description.names[-1]
@@ -151,6 +153,8 @@ def _texts(parameter: str, given: object) -> list[str]:
 
 def _check_database(has_redis: bool) -> None:
     if not TEST.database.has_connected and not has_redis:
+        if TEST.database.has_opened_sqlite:
+            reject(sqlite.REFUSAL)
         reject(
             "no fixture has connected to PostgreSQL, and the database of `race` starts empty: "
             "create the tables in a fixture or with pytest-django, and "

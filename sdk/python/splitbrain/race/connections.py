@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import os
 import re
 import select
@@ -19,19 +20,26 @@ from collections.abc import Iterator
 
 from ..app import database, forks
 from ..app.messages import DatabaseAnswer, DatabaseClose, DatabaseSend
+from ..app.scheduler import SCHEDULER
 from ..app.state import PROCESS
 from ..wire import Effects
-from . import databases, resources
+from . import databases, resources, settings
+from .state import TEST
 
+#: What may precede a statement's first word.
+_PREAMBLE = re.compile(rb"(\s+|/\*.*?\*/|--[^\n]*)*", re.DOTALL)
 _SETTING = re.compile(
-    rb"\s*(SET\s+(?!LOCAL\b|TRANSACTION\b|CONSTRAINTS\b)|RESET\s|(UN)?LISTEN\s"
+    rb"(SET\s+(?!LOCAL\b|TRANSACTION\b|CONSTRAINTS\b)|RESET\s|(UN)?LISTEN\s"
     rb"|SELECT\s+(pg_catalog\.)?set_config\b)",
     re.IGNORECASE,
 )
 _OF_TRANSACTION = re.compile(
-    rb"\s*(BEGIN|START|SAVEPOINT|RELEASE|SET\s+(LOCAL|TRANSACTION|CONSTRAINTS))\b", re.IGNORECASE
+    rb"(BEGIN|START|SAVEPOINT|RELEASE|SET\s+(LOCAL|TRANSACTION|CONSTRAINTS))\b", re.IGNORECASE
 )
-_OF_DATABASE = re.compile(rb'\s*(CREATE|DROP)\s+DATABASE\s+("[^"]*"|\w+)', re.IGNORECASE)
+_OF_DATABASE = re.compile(rb'(CREATE|DROP)\s+DATABASE\s+("[^"]*"|\w+)', re.IGNORECASE)
+_NEW_EXTENSION = re.compile(rb'\b(CREATE\s+EXTENSION\s+)("?([\w-]+)"?)', re.IGNORECASE)
+#: The start of `ReadyForQuery`, which ends an answer.
+_READY = b"Z\0\0\0\5"
 #: The server's tag for a statement that has changed something.
 _WRITE = re.compile(rb"(INSERT 0|UPDATE|DELETE|MERGE|COPY) [1-9]|CREATE|ALTER|DROP|TRUNCATE")
 
@@ -47,15 +55,44 @@ def _take_messages(buffer: bytearray) -> Iterator[tuple[bytes, bytes]]:
         yield whole[:1], whole[5:]
 
 
-def _without_database_command(kind: bytes, body: bytes) -> bytes:
-    """The test's database exists and is empty, so creating or dropping it does nothing."""
+def _without_preamble(text: bytes) -> bytes:
+    preamble = _PREAMBLE.match(text)
+    assert preamble is not None, "it may be empty"
+    return text[preamble.end() :]
+
+
+def _adapted(kind: bytes, body: bytes) -> bytes:
+    """Fits the statement of a `Query` or a `Parse` message to the test's database."""
     start = body.index(b"\0") + 1 if kind == b"P" else 0
-    command = _OF_DATABASE.match(body, start)
-    if command is None:
-        return body
-    if command[1].upper() == b"CREATE":
-        databases.note_creation(command[2].decode().strip('"'))
-    return body[:start] + b"UNLISTEN splitbrain" + body[body.index(b"\0", start) :]
+    end = body.index(b"\0", start)
+    text = body[start:end]
+
+    # The database exists and is empty, so creating or dropping it does nothing.
+    if command := _OF_DATABASE.match(_without_preamble(text)):
+        if command[1].upper() == b"CREATE":
+            databases.note_creation(command[2].decode().strip('"'))
+        text = b"UNLISTEN splitbrain"
+    elif listed := databases.listed_extensions():
+        text = _NEW_EXTENSION.sub(functools.partial(_unless_created, listed), text)
+    return body[:start] + text + body[end:]
+
+
+def _unless_created(listed: list[str], statement: re.Match[bytes]) -> bytes:
+    is_created = statement[3].decode() in listed
+    return statement[1] + b"IF NOT EXISTS " * is_created + statement[2]
+
+
+def _has_only_settings(script: bytes) -> bool:
+    statements = map(_without_preamble, script.split(b";"))
+    return all(_SETTING.match(one) or not one for one in statements)
+
+
+def _only_value(answer: bytes) -> bytes:
+    """Returns the one value of a query's one row. NULL is empty."""
+    for kind, body in _take_messages(bytearray(answer)):
+        if kind == b"D":
+            return body[6:]  # It follows the number of columns, and its own length.
+    raise RuntimeError(f"the server does not tell the settings of a session: {answer!r}")
 
 
 @dataclasses.dataclass
@@ -65,9 +102,11 @@ class Session:
     startup: bytes
     #: The rest of the `Parse` message of each prepared statement.
     prepared: dict[bytes, bytes] = dataclasses.field(default_factory=dict)
-    #: The requests that have changed its settings, and those that have opened its transaction.
+    #: The requests that restore its settings, and those that have opened its transaction.
     settings: list[bytes] = dataclasses.field(default_factory=list)
     transaction: list[bytes] = dataclasses.field(default_factory=list)
+    #: The custom settings that its statements have named.
+    custom_settings: set[str] = dataclasses.field(default_factory=set)
     #: The verb of the first write that is not committed.
     uncommitted: str | None = None
     is_in_transaction: bool = False
@@ -98,7 +137,7 @@ class Session:
         messages = []
         for kind, body in _take_messages(self.sent):
             if kind in b"QP" and not forwarded:
-                body = _without_database_command(kind, body)
+                body = _adapted(kind, body)
             restoring += self._read_message(kind, body)
             messages.append(_message(kind, body))
         return restoring, b"".join([*messages, self.sent])[forwarded:]
@@ -119,20 +158,21 @@ class Session:
             _portal, used, values = body.split(b"\0", 2)
             statement = self.prepared.get(used, b"")
             unnamed = _message(b"P", b"\0" + statement) + _message(b"B", b"\0\0" + values)
-            self._remember(statement, unnamed + _message(b"E", bytes(5)) + _message(b"S"))
+            self._remember(statement, unnamed + _message(b"E", bytes(5)) + _message(b"S"), values)
 
         if used is None or used not in self.lost_statements:
             return []
         self.lost_statements.remove(used)
         return [_message(b"P", used + b"\0" + self.prepared[used]) + _message(b"S")]
 
-    def _remember(self, text: bytes, request: bytes) -> None:
+    def _remember(self, text: bytes, request: bytes, parameters: bytes = b"") -> None:
+        text = _without_preamble(text.partition(b"\0")[0])
         if _OF_TRANSACTION.match(text):
             self.transaction.append(request)
-        # A script that begins with a setting must not run again.
-        elif _SETTING.match(text) and all(
-            _SETTING.match(one) or not one.strip() for one in text.split(b"\0")[0].split(b";")
-        ):
+        elif not TEST.is_frozen:
+            self.custom_settings |= settings.custom_names(text, parameters)
+        # In a run, a question to the server would be a step of the story, so the text decides.
+        elif _SETTING.match(text) and _has_only_settings(text):
             self.settings = [*(one for one in self.settings if one != request), request]
 
     def read_answer(self, data: bytes) -> None:
@@ -141,6 +181,8 @@ class Session:
         for kind, body in _take_messages(self.received):
             if kind == b"C" and _WRITE.match(body):
                 self.uncommitted = self.uncommitted or body.split()[0].decode()
+            elif kind == b"E":
+                databases.note_error(body)
             elif kind == b"Z":
                 self.is_in_transaction = body != b"I"
                 if body != b"T":
@@ -157,9 +199,41 @@ class Listener(database.Listener):
         self.sessions: dict[int, Session] = {}
         #: What stories show instead of a line, for a statement that is not the application's.
         self.label: str | None = None
+        #: The connections that `_ask` waits for, each with what has come of its answer.
+        self._questions: dict[int, bytes] = {}
+        #: The custom settings that closed sessions have named, perhaps in a routine.
+        self._custom_settings: set[str] = set()
 
     def uncommitted_write(self) -> str | None:
         return next(filter(None, (one.uncommitted for one in self.sessions.values())), None)
+
+    def save_settings(self) -> None:
+        """Reads the settings of the fixtures' sessions from the server. It is their last use."""
+        custom = self._custom_settings.union(*(it.custom_settings for it in self.sessions.values()))
+        for number, session in list(self.sessions.items()):
+            if session.is_waiting:
+                continue
+            # The transaction has no write. Ending it tells a `SET` from a `SET LOCAL`.
+            if session.is_in_transaction:
+                self._ask(number, "COMMIT")
+            answer = self._ask(number, settings.query(custom))
+            if number in self.sessions and (script := _only_value(answer)):
+                session.settings = [_message(b"Q", script + b"\0")]
+
+    def _ask(self, number: int, sql: str) -> bytes:
+        """Runs a statement that the driver does not see. A closed connection answers nothing."""
+        if number not in self.sessions:
+            return b""
+        self._questions[number] = b""
+        super().send(DatabaseSend(number, _message(b"Q", f"{sql}\0".encode()).hex(), None, None))
+
+        def has_ended() -> bool:
+            # A notification may come before the answer.
+            return self._questions[number][-6:-1] == _READY or number not in self.sessions
+
+        while not has_ended():
+            SCHEDULER.park(None, has_ended)
+        return self._questions.pop(number)
 
     def roll_back(self) -> None:
         """Ends the open transactions, as the end of a real request closes its session."""
@@ -171,7 +245,8 @@ class Listener(database.Listener):
     def send(self, effect: DatabaseSend | DatabaseClose) -> None:
         number = effect.connection
         if isinstance(effect, DatabaseClose):
-            self.sessions.pop(number, None)
+            if (closed := self.sessions.pop(number, None)) is not None:
+                self._custom_settings |= closed.custom_settings
             super().send(effect)
             return
 
@@ -194,6 +269,10 @@ class Listener(database.Listener):
             super().send(effect)
 
     def deliver(self, answer: DatabaseAnswer) -> None:
+        if answer.connection in self._questions and not answer.closed:
+            self._questions[answer.connection] += bytes.fromhex(answer.data)
+            return
+
         session = self.sessions.get(answer.connection)
         if session is not None and session.is_restoring and not answer.closed:
             session.is_restoring = False

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import os
-import sys
+import re
 from collections.abc import Mapping
 
 from .. import guards
 from ..app import database
+from ..launcher.exchange import EXTENSIONS_VARIABLE, setting
 from .state import TEST
 
 #: The databases from which fixtures create their own.
@@ -16,6 +17,9 @@ _MAINTENANCE = ("postgres", "template1")
 #: The options of libpq that say where the server is, or how to log in.
 _ADDRESS_OPTIONS = ("host", "service", "ssl", "gss", "require", "channel_binding", "target_session")
 ADDRESS = {"host": database.HOST, "port": database.PORT, "user": database.NAME}
+#: Fields of the server's error message.
+_REFUSED_EXTENSION = re.compile(rb'\0Mpermission denied to create extension "([^"]+)"')
+_UNDEFINED_TABLE, _ABORTED_TRANSACTION = b"\0C42P01\0", b"\0C25P02\0"
 
 POSTGRESQL_ADVICE = (
     'give the test a PostgreSQL database: the ENGINE "django.db.backends.postgresql", or a URL '
@@ -46,6 +50,22 @@ def note_creation(name: str) -> None:
         use(name)
 
 
+def note_error(fields: bytes) -> None:
+    """The application may handle the error, so the advice shows only if a fixture then fails."""
+    if refused := _REFUSED_EXTENSION.search(fields):
+        TEST.database.advice = (
+            f"only a superuser can create the extension {refused[1].decode()}: list it under "
+            + setting(TEST.description.runner, "extensions")
+        )
+    elif _UNDEFINED_TABLE in fields and not TEST.description.has_django:
+        TEST.database.advice = (
+            "the database of `race` starts empty: create the tables in a fixture that runs before "
+            "those that use them, with your migrations or `metadata.create_all`"
+        )
+    elif _ABORTED_TRANSACTION not in fields:
+        TEST.database.advice = None
+
+
 def redirected(options: Mapping[str, object]) -> dict[str, object]:
     """Returns the options of libpq that lead to the simulated database instead."""
     merged = dict(options)
@@ -55,10 +75,6 @@ def redirected(options: Mapping[str, object]) -> dict[str, object]:
     return {**kept, **ADDRESS, "dbname": database.NAME}
 
 
-def _refuse_sqlite(event: str, _arguments: tuple[object, ...]) -> None:
-    if event == "sqlite3.connect":
-        guards.refuse(f"the test uses SQLite, whose races `race` cannot see: {POSTGRESQL_ADVICE}")
-
-
-def install() -> None:
-    sys.addaudithook(_refuse_sqlite)
+def listed_extensions() -> list[str]:
+    """Returns the untrusted extensions that splitbrain has created."""
+    return os.environ.get(EXTENSIONS_VARIABLE, "").replace(",", " ").split()

@@ -18,13 +18,13 @@ import traceback
 from typing import IO, NamedTuple
 
 from .. import debugger, wire
-from ..app import files, messages, server
+from ..app import files, messages, processes, server
 from ..app.handlers import current_execution
 from ..app.messages import Boot, Event
 from ..app.scheduler import SCHEDULER
 from ..app.state import REAL
 from ..isolation import Sandbox
-from . import relay, resources
+from . import real_files, relay, resources
 from .host import halt
 from .state import TEST
 
@@ -78,6 +78,8 @@ def freeze(snapshot: resources.Snapshot) -> None:
         for descriptor in filter(remaining.__contains__, sessions):
             TEST.host.listener.adopt(descriptor, sessions[descriptor])
         run_files.enter(boot.seed)
+        real_files.watch(run_files)
+        processes.announce(boot)
         resources.reopen_files((old_files, files.TEMPORARY))
         snapshot.restore()
     except BaseException:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import faulthandler
+import os
+import signal
 import sys
 import threading
 import traceback
@@ -23,21 +26,36 @@ from ..sql import SqlValue
 from .connections import Listener
 from .state import TEST
 
+EARLY_FAILURE = "the test fails before it calls `race`"
+NO_CALL = "the test has the fixture `race`, but does not call it"
+
 
 class Host(Instance):
     """It runs one execution at a time, on the test's thread, which has the fixtures' state."""
 
     listener_type = Listener
     listener: Listener
+    #: It is opened at the first event, because a new fork moves its open files into its run.
+    _stacks: int | None = None
 
     def boot(self, boot: Boot, folder: str) -> None:
         super().boot(boot, folder)
         TEST.host = self
+        if self._stacks is not None:
+            os.close(self._stacks)
+            self._stacks = None
         self._starts: collections.deque[Start] = collections.deque()
         self._idle: Worker | None = None
 
     def answer(self, event: Event) -> str:
+        if self._stacks is None:
+            self._stacks = TEST.folder.open_stacks()
+        # Splitbrain sends SIGTERM if a reply is overdue. A handler in Python could not run while
+        # the test is in a call of C.
+        faulthandler.register(signal.SIGTERM, self._stacks)
         reply = super().answer(event)
+        faulthandler.unregister(signal.SIGTERM)
+
         # What cannot be simulated is a problem of the test, and no finding.
         if (refusal := self._sandbox.refusal) is not None:
             TEST.folder.stop("error", "\n".join([str(refusal.error), *_origin(refusal.stack)]))
@@ -75,7 +93,7 @@ def _origin(stack: traceback.StackSummary) -> list[str]:
         if sources.is_project(frame.filename) or (lines and package not in packages):
             lines.append(f"  {path}:{frame.lineno}: {frame.line}")
             packages.add(package)
-    return lines
+    return list(dict.fromkeys(lines))
 
 
 def halt() -> NoReturn:
@@ -93,6 +111,8 @@ def reject(reason: str) -> NoReturn:
 
 def stop(kind: StopKind, message: str) -> NoReturn:
     """Ends the test before its call of `race`. A refusal that has caused this takes precedence."""
+    if kind == "error" and TEST.database.advice is not None:
+        message = f"{message}\n\n{TEST.database.advice}"
     if Sandbox.current.refusal is None:
         TEST.folder.stop(kind, message)
     halt()

@@ -9,12 +9,13 @@ from collections.abc import Iterator, Mapping
 from typing import NoReturn
 
 from .. import wire
+from ..adapters import installation
 from ..app import commands, server
 from ..app.handlers import REGISTRY
 from ..app.inputs import RECORDER
 from ..app.state import PROCESS
 from ..launcher import exchange
-from . import databases, relay
+from . import relay, sqlite
 from .host import Host
 from .state import TEST
 
@@ -29,7 +30,7 @@ def serve(connection: wire.Wire) -> NoReturn:
     TEST.description = TEST.folder.description()
 
     _set_policy()
-    databases.install()
+    sqlite.install()
     _register_test()
 
     # The frozen test outlives its parent. This process adopts it, so that its time is accounted.
@@ -40,19 +41,19 @@ def serve(connection: wire.Wire) -> NoReturn:
 def _set_policy() -> None:
     policy = PROCESS.policy
     policy.network_advice = "mock that client in a fixture, or replace it in the test settings"
-    policy.command_advice = "list it under `splitbrain_commands` in pytest's configuration"
+    policy.command_advice = f"list it under {exchange.setting(TEST.description.runner, 'commands')}"
     policy.own_sockets.add(relay.address())
+    policy.own_folders.add(TEST.folder.prefix)
     policy.entry_points.add(TEST.description.file)
     for command in TEST.description.commands:
         commands.declare(command, None, 0)
 
 
 def _register_test() -> None:
-    from ..adapters import installation, pytest
-
     installation.install_for_test()
-    REGISTRY.setup = pytest.migrate if TEST.description.migrates_first else None
-    REGISTRY.fixtures = pytest.run_test
+    migrate, run_test = installation.runner(TEST.description.runner)
+    REGISTRY.setup = migrate if TEST.description.migrates_first else None
+    REGISTRY.fixtures = run_test
     REGISTRY.handlers["*"] = lambda _context: None
 
 

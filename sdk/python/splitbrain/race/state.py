@@ -28,6 +28,9 @@ class Database:
     name: str | None = None
     is_created: bool = False
     has_connected: bool = False
+    has_opened_sqlite: bool = False
+    #: How to avoid the server's latest error, if that stems from a difference to the usual server.
+    advice: str | None = None
 
 
 @dataclasses.dataclass

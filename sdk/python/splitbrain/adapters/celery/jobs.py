@@ -23,7 +23,7 @@ from ...app import files, values
 from ...app.handlers import REGISTRY, Execution, context
 from ...app.messages import Start
 from ...app.models import Correction
-from ...app.scheduler import SCHEDULER, deadline_after, has_passed
+from ...app.scheduler import SCHEDULER, Alarm, deadline_after, has_passed
 from ...app.state import PROCESS
 from ...service import Conflict, OutcomeUnknown, Refused
 from . import CELERY, broker
@@ -34,6 +34,8 @@ _RESERVED = {"arguments", "task_id", "retries", "request", "version", "attempt",
 #: The most bytes of a text that gets a field of its own.
 _TEXT_MAX = 64
 _FIELD_BYTES_MAX = 4096
+#: The name of an alarm.
+_SOFT_LIMIT = "soft_time_limit"
 #: The options of `apply_async` that version 3 of the models accepts.
 _OPTIONS_OF_VERSION_3 = {
     *("countdown", "eta", "queue", "retries", "task_id", "task_type", "result_cls"),
@@ -187,16 +189,20 @@ def _run(task: Any, job: Execution) -> None:
         raise error
 
 
+def _exceed_soft_limit() -> None:
+    raise CELERY.module("celery.exceptions").SoftTimeLimitExceeded()
+
+
 def _run_message(task: Any, message: Message, instance: str) -> BaseException | None:
     settings = task.app.conf
     hard, soft = message.request["timelimit"]
     worker = SCHEDULER.caller()
     if deadline := deadline_after(soft or settings.task_soft_time_limit or None):
-        worker.alarm = deadline, CELERY.module("celery.exceptions").SoftTimeLimitExceeded()
+        worker.alarms[_SOFT_LIMIT] = Alarm(deadline, _exceed_soft_limit)
     hard_deadline = deadline_after(hard or settings.task_time_limit or None)
 
     error = broker.run(task, message, instance)
-    worker.alarm = None
+    worker.alarms.pop(_SOFT_LIMIT, None)
     if has_passed(hard_deadline):
         wire.warn(
             f"the task {task.name} has outlasted its `time_limit`, at which a real worker would "

@@ -37,11 +37,26 @@ def install() -> None:
     caches.warn_of_local_caches()
 
 
-def _redirect(alias: dict[str, Any]) -> None:
-    if alias.get("ENGINE", "django.db.backends.").startswith("django.db.backends.") and (
-        alias.get("ENGINE") not in (_ENGINE, f"{_ENGINE}_psycopg2")
-    ):
+def default_aliases(databases: dict[str, dict[str, Any]]) -> list[dict[str, Any]]:
+    """Returns the settings of the default database, and of its mirrors."""
+    return [
+        alias
+        for name, alias in databases.items()
+        if "default" in (name, alias.get("TEST", {}).get("MIRROR"))
+    ]
+
+
+def replace_engine(alias: dict[str, Any]) -> bool:
+    """Returns whether it was another backend of Django's own. A project's backend stays."""
+    engine = alias.get("ENGINE", "django.db.backends.")
+    is_other = engine.startswith("django.db.backends.") and not engine.startswith(_ENGINE)
+    if is_other:
         alias.update(ENGINE=_ENGINE, OPTIONS={})
+    return bool(is_other)
+
+
+def _redirect(alias: dict[str, Any]) -> None:
+    replace_engine(alias)
     options = alias.get("OPTIONS", {}).items()
     alias["OPTIONS"] = {name: one for name, one in options if not name.startswith(_ADDRESS_OPTIONS)}
     alias.update(HOST=database.HOST, PORT=database.PORT, NAME=database.NAME, USER=database.NAME)
@@ -80,9 +95,8 @@ def configure(module: str, overrides: dict[str, object]) -> None:
     for name, value in overrides.items():
         setattr(settings, name, value)
     settings.DATABASES.setdefault("default", {})
-    for name, alias in settings.DATABASES.items():
-        if "default" in (name, alias.get("TEST", {}).get("MIRROR")):
-            _redirect(alias)
+    for alias in default_aliases(settings.DATABASES):
+        _redirect(alias)
     separate_clients()
     DJANGO.module("django").setup()
     REGISTRY.before_forks += [warm_up.prepare_requests, warm_up.fill_caches]
