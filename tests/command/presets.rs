@@ -84,5 +84,5 @@ fn shrinking_keeps_a_message_order_setting_that_overrides_the_preset() {
     let (code, text) =
         call(&["shrink", failing, "--set", "network.order=Independent", "-o", &shrunk]);
     assert_eq!(code, Some(0), "{text}");
-    assert!(call(&["run", &shrunk]).1.contains("VIOLATED  publication.order"));
+    assert!(call(&["run", &shrunk]).1.contains("VIOLATED publication.order"));
 }
