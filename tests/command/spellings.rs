@@ -127,6 +127,19 @@ fn an_unknown_protocol_and_workload_are_both_repaired_in_one_round() {
 }
 
 #[test]
+fn an_abbreviated_protocol_gets_its_full_name() {
+    for (short, help) in [
+        ("TwoPC", "write TwoPhaseCommit"),
+        ("PR", "write PrimaryReplica"),
+        ("Saga", "write SagaOrchestration or SagaChoreography"),
+    ] {
+        let text = format!(r#"Scenario(title: "t", protocol: {short}(), run: (for: "1s"))"#);
+        let errors = loaded(&text).err().unwrap();
+        assert!(errors.iter().flat_map(|error| &error.help).any(|it| it == help), "{errors:?}");
+    }
+}
+
+#[test]
 fn the_help_for_missing_fields_gives_values_that_load() {
     for mut text in [replaced(r#", for: "100ms""#, ""), "Scenario(protocol: Quorum())".to_owned()] {
         for error in loaded(&text).err().unwrap() {

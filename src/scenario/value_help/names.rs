@@ -4,6 +4,7 @@
 //!   Quorum(replicas: 3)       a word of a field's description     `n: 3`
 //!   Pause(down: "1s")         the one field that is missing       `for: "1s"`
 //!   WriteAheadLog(), Saga()   initials, or the start of a name    `Wal`, `SagaOrchestration`
+//!   TwoPC()                   the start of each word of a name    `TwoPhaseCommit`
 //! ```
 //!
 //! Limits: words match by their first letters, so a synonym is found only if a description has it.
@@ -45,9 +46,27 @@ pub(super) fn protocols_like<'r>(
     let initials: String = name.chars().filter(char::is_ascii_uppercase).collect();
     let is_like = |known: &str| match nearest {
         Some(nearest) => known == nearest,
-        None => known.starts_with(name) || known.eq_ignore_ascii_case(&initials),
+        None => abbreviates(name, known) || known.eq_ignore_ascii_case(&initials),
     };
     registry.nameable_protocols().filter(|known| is_like(known.name())).collect()
+}
+
+/// Returns whether each word of `short` starts the word of `long` that has the same position.
+fn abbreviates(short: &str, long: &str) -> bool {
+    let mut long_words = words_of(long).into_iter();
+    words_of(short).iter().all(|word| long_words.next().is_some_and(|it| it.starts_with(word)))
+}
+
+/// Splits a name before each capital letter.
+fn words_of(name: &str) -> Vec<String> {
+    let mut words: Vec<String> = Vec::new();
+    for letter in name.chars() {
+        match words.last_mut() {
+            Some(word) if !letter.is_uppercase() => word.push(letter),
+            _ => words.push(letter.to_string()),
+        }
+    }
+    words
 }
 
 /// Returns the variants whose descriptions have a word of `name`, as they are written.
