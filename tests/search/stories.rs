@@ -213,17 +213,20 @@ fn the_stories_of_shipped_failures_are_true_and_complete() {
 #[test]
 #[ignore = "slow"]
 fn the_stories_of_generated_failures_are_true_and_complete() {
-    let numbers = (rng_seed(0)..).take(amount(4, 120));
+    let numbers = (rng_seed(0)..).take(120);
     let mut plans: Vec<Plan> = numbers
         .map(|number| plan(&format!("planted {number}"), &plant(number).broken, &[]))
         .collect();
 
     for (name, text) in shipped().iter().filter(|(name, _)| name.ends_with("/swarm.ron")) {
-        for step in plan(name, text, &[]).catalog.steps.iter().take(amount(1, usize::MAX)) {
+        for step in plan(name, text, &[]).catalog.steps {
             let omission = ("ablate".to_owned(), format!("[\"{}\"]", step.name));
             plans.push(plan(&format!("{name} without {}", step.name), text, &[omission]));
         }
     }
+    // The sample is even, because the first step of most protocols is a sync. Its omission shows only
+    // in a run with many faults, and a summary lists all of them.
+    let plans: Vec<Plan> = plans.into_iter().step_by(amount(15, 1)).collect();
     assert_stories(&plans, amount(4, 200));
 }
 
