@@ -54,7 +54,8 @@ fn reproduce(
 /// Compares both searches of a scenario. Returns whether they find a violation, or `None` if the
 /// unreduced search reaches no verdict.
 fn compare(registry: &Registry, plan: &Plan, options: &WorldOptions, case: &str) -> Option<bool> {
-    let states_max = amount(1_000, 20_000);
+    // Many searches reach this bound without a verdict, so the test's time grows with it.
+    let states_max = amount(1_000, 2_000);
     let unreduced = WorldModel::new(plan, options.clone());
     if unreduced.judged().is_empty() {
         return None;
@@ -109,7 +110,8 @@ fn the_reductions_keep_the_verdict_of_every_shipped_scenario_and_omitted_step() 
     let violated = verdicts.iter().flatten().filter(|is_violated| **is_violated).count();
     let exhausted = verdicts.iter().flatten().count() - violated;
     println!("{exhausted} searches are exhausted, and {violated} find a violation");
-    assert!(exhausted >= amount(50, 1_000) && violated >= amount(5, 100));
+    // The full amount has about 3,000 and 600.
+    assert!(exhausted >= amount(50, 2_500) && violated >= amount(5, 500));
 }
 
 /// The network, the operations, the crashes and the timer firings.
