@@ -201,13 +201,26 @@ pub(crate) fn panic_or_nondeterminism(
 /// Every location in this crate is internal, except the built-in protocols and the public blocks:
 /// a scenario can omit a step that their assertions rely on, and a user's protocol can misuse a
 /// block. The methods of `Ctx` that reject their arguments report the location of their caller, and
-/// the defaults of `Protocol` panic only if a protocol lacks a method that it needs.
+/// the defaults of `Protocol` panic only if a protocol lacks a method that it needs. An invariant
+/// can misuse its cluster, as with the id of a node that does not exist.
 pub fn is_internal_panic(panic: &str) -> bool {
+    if panicked_invariant(panic).is_some() {
+        return false;
+    }
     let is_in_design =
         is_located_in(panic, &["src/protocols/", "src/blocks/", "src/engine/api/protocol.rs"]);
     // These only host a user's program, whose own failures are not Rust panics.
     let is_in_host = is_located_in(panic, &["src/protocols/process", "src/blocks/program"]);
     is_in_host || is_located_in(panic, &["src/"]) && !is_in_design
+}
+
+/// In a panic's message, this follows the location and precedes the name of an invariant.
+pub(crate) const IN_INVARIANT: &str = " in the invariant ";
+
+/// Returns the name of the invariant whose function has panicked, if one has.
+pub(crate) fn panicked_invariant(panic: &str) -> Option<&str> {
+    let (location, _) = panic.strip_prefix("panicked at ")?.split_once(":\n")?;
+    location.split_once(IN_INVARIANT).map(|(_, name)| name)
 }
 
 /// Whether a panic came from a checker, including a failed re-verification of a counterexample.

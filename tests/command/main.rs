@@ -25,6 +25,7 @@ mod exports;
 mod faulty;
 mod forms;
 mod generated;
+mod invariants;
 mod javascript;
 mod kept;
 mod latency;

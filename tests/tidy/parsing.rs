@@ -52,6 +52,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("search/fingerprint/shape", "", "fingerprints are released, and a user's checker has no kind"),
     ("search/shrink/retarget", "tokens", "ranks similar messages, and every guess is run"),
     ("search/verdict", "is_located_in", "a panic has only its message"),
+    ("search/verdict", "panicked_invariant", "a panic has only its message"),
     ("search/verdict", "too_seldom", "a released verdict has only its reasons"),
 ];
 

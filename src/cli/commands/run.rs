@@ -31,7 +31,7 @@ use crate::{
             loading::LoadedScenario,
             lookup::ScenarioIndex,
             overrides::Overrides,
-            panics::catch_panic,
+            panics::{catch_panic, culprit},
             paths::{ReportFolder, RunIdentity, canonical_path},
             summary::Summary,
             threads::{combine_codes, is_interrupted},
@@ -58,7 +58,7 @@ use crate::{
         fingerprint::PANIC,
         recording::{Provenance, RecordedRun},
         sweep_stats::NONDETERMINISM,
-        verdict::{is_checker_panic, is_internal_panic},
+        verdict::{is_checker_panic, is_internal_panic, panicked_invariant},
     },
 };
 use indicatif::ProgressBar;
@@ -292,8 +292,7 @@ impl ScenarioRunner<'_> {
             Err(Aborted::Panicked(panic, run)) => {
                 let run = with_panic(*run, &panic);
                 let code = self.report_panic(&panic, &run, &mut results.objects);
-                let culprit = if is_checker_panic(&panic) { "a checker" } else { &plan.protocol };
-                results.reason = format!("{culprit} panicked");
+                results.reason = format!("{} panicked", culprit(&panic, &plan.protocol));
                 suite.add_failure(PANIC, panic, String::new(), self.reproduce());
                 results.suites.push(suite.build());
                 return code;
@@ -419,6 +418,9 @@ impl ScenarioRunner<'_> {
         let what = match is_checker_panic(panic) {
             true => "a checker failed\n".to_owned(),
             false if panic.starts_with(FAILURE_PREFIX) => String::new(),
+            false if panicked_invariant(panic).is_some() => {
+                format!("{} panicked\n", culprit(panic, protocol))
+            }
             false => format!("{protocol} panicked{handler}\n"),
         };
         self.environment

@@ -11,18 +11,21 @@
 use crate::{
     cli::prelude::*,
     engine::{
-        api::program::{FAILURE_PREFIX, ProgramFailure},
+        api::{
+            invariants::evaluated_invariant,
+            program::{FAILURE_PREFIX, ProgramFailure},
+        },
         sim::cancel::{CANCELLED_MESSAGE, RunCancelled},
     },
     report::panic::with_panic,
     search::{
         shrink::CapturedRun,
-        verdict::{is_checker_panic, is_internal_panic},
+        verdict::{IN_INVARIANT, is_checker_panic, is_internal_panic, panicked_invariant},
     },
 };
 use std::{
     cell::{Cell, RefCell},
-    panic::{AssertUnwindSafe, catch_unwind},
+    panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind},
     sync::{Arc, Once, OnceLock},
 };
 
@@ -80,9 +83,26 @@ pub(crate) fn blame(panic: &str, protocol: &str) -> (String, Code) {
     if panic.starts_with(FAILURE_PREFIX) {
         return (panic.to_owned(), Code::NotAsExpected);
     }
-    let culprit = if is_checker_panic(panic) { "a checker" } else { protocol };
     let code = if is_internal_panic(panic) { Code::OurBug } else { Code::NotAsExpected };
-    (format!("{culprit} panicked: {panic}"), code)
+    (format!("{} panicked: {panic}", culprit(panic, protocol)), code)
+}
+
+/// Names the component that has panicked in a run of `protocol`.
+pub(crate) fn culprit(panic: &str, protocol: &str) -> String {
+    match panicked_invariant(panic) {
+        Some(name) => format!("the invariant `{name}` of {protocol}"),
+        None if is_checker_panic(panic) => "a checker".to_owned(),
+        None => protocol.to_owned(),
+    }
+}
+
+/// Formats a panic. The name of an invariant joins the location, which a fingerprint omits.
+fn describe(info: &PanicHookInfo<'_>) -> String {
+    let message = info.to_string();
+    match evaluated_invariant() {
+        Some(name) => message.replacen(":\n", &format!("{IN_INVARIANT}{name}:\n"), 1),
+        None => message,
+    }
 }
 
 fn install_hook() {
@@ -91,7 +111,7 @@ fn install_hook() {
         let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             if IS_CATCHING.get() {
-                LAST_PANIC.set(Some(info.to_string()));
+                LAST_PANIC.set(Some(describe(info)));
             } else {
                 previous_hook(info);
             }

@@ -142,6 +142,7 @@ impl<P: Protocol> Invariant<P> {
 
     /// Evaluates the invariant. A `NodeId` in its message becomes the node's name.
     pub(crate) fn check(&mut self, cluster: &Cluster<'_, P>) -> Result<(), String> {
+        let _evaluation = Evaluation::start(self.info.name);
         let result = with_marks(|| self.condition.check(cluster));
         result.map_err(|message| with_node_names(message, cluster.names))
     }
@@ -156,6 +157,31 @@ impl<P: Protocol> Clone for Invariant<P> {
 impl<P: Protocol> Debug for Invariant<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.info.fmt(f)
+    }
+}
+
+std::thread_local! {
+    static EVALUATED: Cell<Option<&'static str>> = const { Cell::new(None) };
+}
+
+/// Returns the invariant whose function this thread is in, so that a panic can be attributed to it.
+pub(crate) fn evaluated_invariant() -> Option<&'static str> {
+    EVALUATED.get()
+}
+
+/// Marks the time in an invariant's function. It also ends if that function panics.
+struct Evaluation;
+
+impl Evaluation {
+    fn start(name: &'static str) -> Self {
+        EVALUATED.set(Some(name));
+        Self
+    }
+}
+
+impl Drop for Evaluation {
+    fn drop(&mut self) {
+        EVALUATED.set(None);
     }
 }
 

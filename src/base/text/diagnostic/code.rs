@@ -151,7 +151,7 @@ codes! {
          fault does not happen shows nothing, so this is an error when one seed is run. As a warning: \
          the fault was injected in a run that passed, but it had no effect, or no request followed it."
     PanicInProtocol "SB0502" "A protocol that panicked."
-        "A handler of the protocol panicked. The message names the handler and the line of code. \
+        "A handler or an invariant of the protocol panicked. The message names it and the line of code. \
          The bug is in the protocol, not in the scenario; the same seed repeats it. `report` \
          shows the run up to the panic, and `shrink` minimizes it."
 }

@@ -4,7 +4,10 @@
 
 use super::Arguments;
 use crate::{
-    cli::{prelude::*, support::loading::LoadedScenario},
+    cli::{
+        prelude::*,
+        support::{loading::LoadedScenario, panics::culprit},
+    },
     engine::api::random::RNG_NOT_EXPLORABLE,
     search::verdict::is_internal_panic,
 };
@@ -22,7 +25,8 @@ pub(super) fn report_panic(
         return environment.usage_error(&format!("{name}: {protocol}: {RNG_NOT_EXPLORABLE}"));
     }
     environment.eprint(&format!(
-        "error[SB0502]: {name}: {protocol} panicked on some path: {panic}\n{}\n",
+        "error[SB0502]: {name}: {} panicked on some path: {panic}\n{}\n",
+        culprit(panic, protocol),
         arguments.command(file)
     ));
     if is_internal_panic(panic) {
