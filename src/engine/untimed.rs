@@ -344,6 +344,11 @@ pub trait UntimedDriver {
     #[doc(hidden)]
     fn ignore_silent_records(&mut self) {}
 
+    /// Also tells states apart by their `Debug` text, which has the fields that `Serialize` skips.
+    /// This changes their keys, so it precedes the first state.
+    #[doc(hidden)]
+    fn compare_skipped_fields(&mut self) {}
+
     /// Returns the coverage so far.
     fn coverage(&self) -> &Coverage;
 

@@ -29,7 +29,7 @@ use super::{
     },
     model::{Model, Path, replay},
     visited::{InsertOutcome, StateId, VisitedSet},
-    world::ExplorationCoverage,
+    world::{ExplorationCoverage, ModelMode},
 };
 use crate::{base::table::Table, explore::prelude::*};
 use expander::Successor;
@@ -50,8 +50,7 @@ const PREFETCH_COUNT: usize = 32;
 pub struct Frontier {
     visited: VisitedSet,
     depth_max: u32,
-    /// Whether the states are those of [`WorldModel::reduced`].
-    is_reduced: bool,
+    mode: ModelMode,
     /// The cumulative number of states at the end of each complete level.
     level_ends: Vec<u32>,
     /// The id of the next state to dispatch.
@@ -89,7 +88,7 @@ pub struct Batch {
     edges: Vec<Edge>,
     /// The size of the visited set when the batch was dispatched.
     distinct: u32,
-    is_reduced: bool,
+    mode: ModelMode,
 }
 
 /// A transition from the most recent state at `depth - 1`. At depth 0, it selects an initial state.
@@ -104,7 +103,7 @@ struct Edge {
 impl Frontier {
     /// Starts an exploration from the initial states. Only the bounds in `options` are used.
     pub fn new(model: &WorldModel, options: &SearchOptions) -> Self {
-        let mut frontier = Self::empty(options, model.is_reduced());
+        let mut frontier = Self::empty(options, model.mode());
         model.initial(&mut |state| {
             if frontier.end.is_none() {
                 let nth = frontier.merged.generated as u32;
@@ -116,11 +115,11 @@ impl Frontier {
         frontier
     }
 
-    fn empty(options: &SearchOptions, is_reduced: bool) -> Self {
+    fn empty(options: &SearchOptions, mode: ModelMode) -> Self {
         Self {
             visited: VisitedSet::new(options.states_max),
             depth_max: options.depth_max,
-            is_reduced,
+            mode,
             level_ends: Vec::new(),
             dispatched: 0,
             merged: SearchTotals::default(),
@@ -133,7 +132,7 @@ impl Frontier {
 
     /// Whether the search needs the model [`WorldModel::reduced`].
     pub fn is_reduced(&self) -> bool {
-        self.is_reduced
+        self.mode.is_reduced
     }
 
     /// Whether the search has ended.
@@ -198,7 +197,7 @@ impl Frontier {
             depth,
             edges,
             distinct: self.visited.len(),
-            is_reduced: self.is_reduced,
+            mode: self.mode,
         })
     }
 

@@ -277,6 +277,18 @@ enum WorldTransition {
     Duplicate(MessageId),
 }
 
+/// Decides which states a model has. All models of one search must agree on it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ModelMode {
+    pub(crate) is_reduced: bool,
+    /// Whether the fields that `Serialize` skips also tell the states of a node apart.
+    pub(crate) compares_skipped_fields: bool,
+}
+
+impl ModelMode {
+    pub(crate) const REDUCED: Self = Self { is_reduced: true, compares_skipped_fields: false };
+}
+
 /// A [`Model`] that runs the real protocol code of a scenario.
 pub struct WorldModel {
     catalog: Arc<Catalog>,
@@ -292,6 +304,7 @@ pub struct WorldModel {
     judged: Vec<PropertyInfo>,
     not_judged: Vec<PropertyInfo>,
     is_reduced: bool,
+    compares_skipped_fields: bool,
     /// Whether the search is reduced, and no checker sees the clients' steps.
     ignores_clients: bool,
     /// Whether a node's message to itself precedes every other step; see [`Self::complete`].
@@ -314,16 +327,17 @@ struct ModelCache {
 impl WorldModel {
     /// Creates the model of a scenario. The scenario's fault rules are ignored.
     pub fn new(plan: &Plan, options: WorldOptions) -> Self {
-        Self::build(plan, options, false)
+        Self::build(plan, options, ModelMode::default())
     }
 
     /// Creates a model that has the same violations in fewer states. Its paths have other lengths,
     /// so the first that a search finds need not be the shortest. Pass it to [`Self::complete`].
     pub fn reduced(plan: &Plan, options: WorldOptions) -> Self {
-        Self::build(plan, options, true)
+        Self::build(plan, options, ModelMode::REDUCED)
     }
 
-    pub(crate) fn build(plan: &Plan, options: WorldOptions, is_reduced: bool) -> Self {
+    pub(crate) fn build(plan: &Plan, options: WorldOptions, mode: ModelMode) -> Self {
+        let ModelMode { is_reduced, compares_skipped_fields } = mode;
         let catalog = plan.catalog.clone();
         let asked = first_operations(&plan.setup, &catalog, options.seed, options.operations);
         let operations = asked.iter().map(|asked| asked.entry).collect();
@@ -335,6 +349,9 @@ impl WorldModel {
         untimed.learn(&payloads);
         if is_reduced {
             untimed.ignore_silent_records();
+        }
+        if compares_skipped_fields {
+            untimed.compare_skipped_fields();
         }
         let checkers = match options.checks {
             Checks::Explorable => plan.applicable_checkers(),
@@ -378,6 +395,7 @@ impl WorldModel {
             judged: checked,
             not_judged: unchecked,
             is_reduced,
+            compares_skipped_fields,
             ignores_clients,
             delivers_local_first: Cell::new(false),
             cache,
@@ -407,6 +425,11 @@ impl WorldModel {
 
     pub(crate) fn is_reduced(&self) -> bool {
         self.is_reduced
+    }
+
+    pub(super) fn mode(&self) -> ModelMode {
+        let &Self { is_reduced, compares_skipped_fields, .. } = self;
+        ModelMode { is_reduced, compares_skipped_fields }
     }
 
     /// Returns whether a client must receive the responses to an operation, or anything sees them.

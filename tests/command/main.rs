@@ -52,6 +52,7 @@ mod schema_files;
 mod screens;
 mod scripted_raft;
 mod signals;
+mod skipped_fields;
 mod spellings;
 mod story;
 mod subprocess;

@@ -16,6 +16,7 @@ mod memory;
 mod output;
 mod panics;
 mod resumable;
+mod skipped_fields;
 mod threads;
 
 use crate::{
@@ -306,7 +307,7 @@ fn explore_file(
         false => (arguments.clone(), resumable::explore_scenario(environment, arguments, plan)),
     };
     let arguments = &arguments;
-    let SearchResult { model, explored, memory_limit_hit, saved } = match searched {
+    let SearchResult { model, explored, memory_limit_hit, saved, assumption } = match searched {
         Ok(searched) => searched,
         Err(SearchError::Panic(panic)) => {
             return panics::report_panic(environment, arguments, file, &panic);
@@ -331,6 +332,7 @@ fn explore_file(
         next: (arguments.round().suggested_after(last_round))
             .map(|round| arguments.in_round(round).command(file)),
         memory_limit_hit,
+        assumption,
     };
     match environment.format {
         Format::Human => environment.print(&view.to_text()),

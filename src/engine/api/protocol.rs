@@ -39,7 +39,7 @@ pub use crate::base::settings::{BadSetting, UnusedSetting};
 
 /// A distributed protocol: one value of this type is one node's state.
 ///
-/// `explore` tells two states apart by what `Serialize` writes, and with invariants also by `Debug`.
+/// `explore` tells two states apart by what `Serialize` and `Debug` write.
 ///
 /// A protocol needs a name, its five types, [`topology`](Self::topology), [`new`](Self::new) and
 /// [`on_message`](Self::on_message). [`Invariant`] has a complete example, and

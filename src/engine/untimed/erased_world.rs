@@ -15,6 +15,8 @@ pub(crate) trait ErasedWorld {
     fn save(&mut self, node: NodeId) -> usize;
     fn load(&mut self, node: NodeId, at: LocalStateId);
     fn state_key(&self, node: NodeId) -> u128;
+    /// Makes [`Self::state_key`] a [`whole_key`].
+    fn compare_skipped_fields(&mut self);
     /// Returns the digest of what invariants see of a node and will see, unless its state implies that.
     fn visibility_key(&self, _node: NodeId) -> Option<u128> {
         None
@@ -30,6 +32,12 @@ pub(crate) trait ErasedWorld {
 pub(crate) struct TypedWorld<P: Protocol> {
     pub(super) world: World<P>,
     pub(super) snapshots: Vec<P>,
+    pub(super) compares_skipped_fields: bool,
+}
+
+/// Includes the `Debug` text, which has the fields that `Serialize` skips.
+pub(super) fn whole_key<P: Protocol>(state: &P) -> u128 {
+    digest(&(state, format!("{state:?}"))).fold.end()
 }
 
 impl<P: Protocol> ErasedWorld for TypedWorld<P> {
@@ -47,7 +55,11 @@ impl<P: Protocol> ErasedWorld for TypedWorld<P> {
         self.world.states[usize::from(node.0)].clone_from(&self.snapshots[at.0 as usize]);
     }
     fn state_key(&self, node: NodeId) -> u128 {
-        digest(self.world.state(node)).fold.end()
+        let state = self.world.state(node);
+        if self.compares_skipped_fields { whole_key(state) } else { digest(state).fold.end() }
+    }
+    fn compare_skipped_fields(&mut self) {
+        self.compares_skipped_fields = true;
     }
     fn boot(&mut self, node: NodeId) {
         self.world.boot(node);

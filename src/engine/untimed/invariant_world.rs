@@ -11,7 +11,7 @@
 use super::{
     InvariantCheck, LocalStateId, ViewId,
     capture::hash_u128,
-    erased_world::{ErasedWorld, TypedWorld},
+    erased_world::{ErasedWorld, TypedWorld, whole_key},
 };
 use crate::{
     base::digest::{StableHasher, digest},
@@ -105,11 +105,6 @@ fn view_key<P: Protocol>(view: &VisibleNode<P>) -> u128 {
     digest(&(view.state.as_ref().map(whole_key), &view.records)).fold.end()
 }
 
-/// Includes the `Debug` text, because an invariant can read a field that `Serialize` skips.
-fn whole_key<P: Protocol>(state: &P) -> u128 {
-    digest(&(state, format!("{state:?}"))).fold.end()
-}
-
 impl<P: Protocol> ErasedWorld for InvariantWorld<P> {
     fn core(&self) -> &Core {
         self.inner.core()
@@ -141,6 +136,9 @@ impl<P: Protocol> ErasedWorld for InvariantWorld<P> {
         hash_u128(&mut fold, whole_key(&self.inner.world.states[usize::from(node.0)]));
         fold.end()
     }
+
+    /// The keys always have them, because an invariant can read them.
+    fn compare_skipped_fields(&mut self) {}
 
     fn visibility_key(&self, node: NodeId) -> Option<u128> {
         let NodeVisibility { visible, pending } = &self.monitor().nodes[usize::from(node.0)];

@@ -115,7 +115,7 @@ impl NodeStepper {
         let world =
             World::<P>::with_slots(config, without_time(setup), catalog, SlotPolicy::Retained);
         let hooks = world.core.payloads.monitor.as_ref().map(|monitor| monitor.hooks);
-        let typed = TypedWorld { world, snapshots: Vec::new() };
+        let typed = TypedWorld { world, snapshots: Vec::new(), compares_skipped_fields: false };
         let erased = match hooks {
             Some(hooks) => (hooks.explore)(typed),
             None => Box::new(typed),
@@ -681,6 +681,11 @@ impl UntimedDriver for NodeStepper {
     fn ignore_silent_records(&mut self) {
         assert!(self.states.is_empty(), "all keys are computed in one way");
         self.ignores_silent_records = true;
+    }
+
+    fn compare_skipped_fields(&mut self) {
+        assert!(self.states.is_empty(), "all keys are computed in one way");
+        self.world.compare_skipped_fields();
     }
 
     fn coverage(&self) -> &Coverage {

@@ -22,7 +22,7 @@ use crate::{
         breadth_first::{SearchEnd, SearchOptions},
         model::Ordinal,
         visited::{InsertOutcome, StateId},
-        world::{ExplorationCoverage, WorldOptions},
+        world::{ExplorationCoverage, ModelMode, WorldOptions},
     },
     scenario::plan::Plan,
 };
@@ -88,7 +88,7 @@ impl Frontier {
             ((*role).to_owned(), event.clone(), tested.effects_max, crash_points)
         });
         let header = Header {
-            format: if self.is_reduced { FORMAT } else { FORMAT_UNREDUCED },
+            format: if self.mode.is_reduced { FORMAT } else { FORMAT_UNREDUCED },
             exploration: exploration_id(&plan.text, world),
             distinct: self.visited.len(),
             expanded: self.merged.expanded,
@@ -129,7 +129,8 @@ impl Frontier {
         if header.distinct > options.states_max {
             return Err(ResumeError::TooLarge(header.distinct));
         }
-        let mut frontier = Self::empty(options, header.format != FORMAT_UNREDUCED);
+        let is_reduced = header.format != FORMAT_UNREDUCED;
+        let mut frontier = Self::empty(options, ModelMode { is_reduced, ..ModelMode::default() });
         for id in 0..header.distinct {
             let key = u128::from_le_bytes(read_bytes(&mut from)?);
             let origin = u64::from_le_bytes(read_bytes(&mut from)?);

@@ -15,7 +15,7 @@ use crate::{
     explore::{
         model::Model,
         prelude::*,
-        world::{ExplorationCoverage, WorldOptions},
+        world::{ExplorationCoverage, ModelMode, WorldOptions},
     },
     scenario::plan::Plan,
 };
@@ -121,8 +121,8 @@ impl<'p> Expander<'p> {
         batch: &Batch,
         result: &mut BatchResult,
     ) -> Result<(), ReplayDiverged> {
-        if batch.is_reduced != self.model.is_reduced() {
-            self.replace_model(batch.is_reduced)?;
+        if batch.mode != self.model.mode() {
+            self.replace_model(batch.mode)?;
         }
         let cache_bytes = self
             .cache_bytes_min
@@ -133,7 +133,7 @@ impl<'p> Expander<'p> {
                 self.list_successors(result);
                 if self.model.bytes() > cache_bytes {
                     result.coverage.merge(self.model.exploration_coverage());
-                    self.replace_model(batch.is_reduced)?;
+                    self.replace_model(batch.mode)?;
                 }
             }
         }
@@ -183,8 +183,8 @@ impl<'p> Expander<'p> {
     }
 
     #[cold]
-    fn replace_model(&mut self, is_reduced: bool) -> Result<(), ReplayDiverged> {
-        self.model = WorldModel::build(self.plan, self.options.clone(), is_reduced);
+    fn replace_model(&mut self, mode: ModelMode) -> Result<(), ReplayDiverged> {
+        self.model = WorldModel::build(self.plan, self.options.clone(), mode);
         self.initial.clear();
         std::mem::take(&mut self.edges).into_iter().try_for_each(|edge| self.follow(edge))
     }

@@ -48,6 +48,8 @@ pub(super) struct ExplorationView<'a> {
     pub(super) next: Option<String>,
     /// The memory limit in bytes, if reaching it ended the search.
     pub(super) memory_limit_hit: Option<u64>,
+    /// What the verdict assumes of the protocol, if a search could not confirm it.
+    pub(super) assumption: Option<String>,
 }
 
 /// The result of comparing an exploration with the scenario's `expect`.
@@ -151,6 +153,10 @@ impl ExplorationView<'_> {
         text += &format_end(report, self.memory_limit_hit, self.model.is_reduced());
         text += &format_counts(report);
         self.write_properties(&mut text);
+        if let Some(assumption) = &self.assumption {
+            let assumption = paragraph(&format!("this assumes that {assumption}"), &" ".repeat(11));
+            _ = writeln!(text, "note       {}", assumption.trim_start());
+        }
         self.write_coverage(&mut text);
         for found in &report.violations {
             text += &format_counterexample(found);
@@ -376,6 +382,7 @@ impl ExplorationView<'_> {
         };
         object["command"] = self.command.clone().into();
         object["next"] = self.next.clone().filter(|_| self.report().is_exhausted()).into();
+        object["assumes"] = self.assumption.clone().into();
         object["reduced"] = self.model.is_reduced().into();
         let notes = self.report().violations.iter().flat_map(|found| self.notes_on_order(found));
         object["notes"] = notes.collect::<Vec<_>>().into();

@@ -8,7 +8,7 @@
 //! A file that is not a checkpoint of this exploration is rejected and left untouched. Silently
 //! starting over could overwrite hours of work after a mistyped budget.
 
-use super::{Arguments, search_with_progress, threads};
+use super::{Arguments, search_with_progress, skipped_fields, threads};
 use crate::{
     base::text::plural::plural,
     cli::{
@@ -18,7 +18,7 @@ use crate::{
     explore::{
         breadth_first::{ExploreResult, breadth_first},
         frontier::{Frontier, ResumeError},
-        world::WorldModel,
+        world::{ModelMode, WorldModel},
     },
 };
 use std::{
@@ -35,6 +35,8 @@ pub(super) struct SearchResult {
     pub(super) memory_limit_hit: Option<u64>,
     /// The result of writing the checkpoint, if one was due.
     pub(super) saved: Option<Result<(), String>>,
+    /// What the verdict assumes of the protocol, if a search could not confirm it.
+    pub(super) assumption: Option<String>,
 }
 
 /// An error that prevented the search from producing a result.
@@ -48,19 +50,6 @@ pub(super) fn explore_scenario(
     arguments: &Arguments,
     plan: &Plan,
 ) -> Result<SearchResult, SearchError> {
-    let mut result = search(environment, arguments, plan)?;
-    for found in &mut result.explored.report.violations {
-        catch_panic(|| result.model.complete(found)).map_err(SearchError::Panic)?;
-    }
-    Ok(result)
-}
-
-fn search(
-    environment: &Environment<'_>,
-    arguments: &Arguments,
-    plan: &Plan,
-) -> Result<SearchResult, SearchError> {
-    let world = arguments.world_options();
     let resumed = resume(arguments, plan).map_err(SearchError::Checkpoint)?;
     // A depth counts single steps, which only the unreduced search has.
     let is_reduced = resumed.as_ref().map_or(arguments.depth.is_none(), Frontier::is_reduced);
@@ -69,7 +58,25 @@ fn search(
             "--depth needs a checkpoint that was started with it: omit it, or name another file";
         return Err(SearchError::Checkpoint(why.to_owned()));
     }
-    let model = WorldModel::build(plan, world.clone(), is_reduced);
+    let mode = ModelMode { is_reduced, ..ModelMode::default() };
+    let result = search(environment, arguments, plan, mode, resumed)?;
+
+    let mut result = skipped_fields::confirm(environment, arguments, plan, result)?;
+    for found in &mut result.explored.report.violations {
+        catch_panic(|| result.model.complete(found)).map_err(SearchError::Panic)?;
+    }
+    Ok(result)
+}
+
+pub(super) fn search(
+    environment: &Environment<'_>,
+    arguments: &Arguments,
+    plan: &Plan,
+    mode: ModelMode,
+    resumed: Option<Frontier>,
+) -> Result<SearchResult, SearchError> {
+    let world = arguments.world_options();
+    let model = WorldModel::build(plan, world.clone(), mode);
     let mut frontier = match resumed {
         Some(frontier) => {
             let states = frontier.progress().distinct;
@@ -88,7 +95,9 @@ fn search(
     let path = arguments.checkpoint.as_ref().filter(|_| ran.is_ok() && frontier.is_resumable());
     let saved = path.map(|path| file_io::write_with(path, &|to| frontier.save(plan, &world, to)));
     match ran.and_then(|()| catch_panic(|| frontier.finish(&model))) {
-        Ok(Ok(explored)) => return Ok(SearchResult { model, explored, memory_limit_hit, saved }),
+        Ok(Ok(explored)) => {
+            return Ok(SearchResult { model, explored, memory_limit_hit, saved, assumption: None });
+        }
         Ok(Err(why)) => environment.eprint(&format!(
             "note: replaying a path gave a different state: {why}, or has changed since the \
              checkpoint\nnote: restarting on one thread, with full states in memory and no \
@@ -101,7 +110,7 @@ fn search(
     let (explored, memory_limit_hit) =
         catch_panic(|| explore_sequentially(environment, arguments, &model))
             .map_err(SearchError::Panic)?;
-    Ok(SearchResult { model, explored, memory_limit_hit, saved: None })
+    Ok(SearchResult { model, explored, memory_limit_hit, saved: None, assumption: None })
 }
 
 fn explore_sequentially(
