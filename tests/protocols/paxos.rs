@@ -51,7 +51,7 @@ splitbrain::steps! {
         /// A node syncs its promise before it sends anything for that ballot.
         ForcePromise => "paxos.one_value",
         /// An acceptor syncs its vote before it answers.
-        ForceAccept => "paxos.one_value",
+        ForceAccept => "paxos.durable_votes",
         /// A proposer adopts the value of the highest vote that it hears of.
         AdoptHighest => "paxos.one_value",
     }
@@ -176,16 +176,31 @@ impl Protocol for Paxos {
     }
 
     fn invariants() -> Vec<Invariant<Self>> {
-        vec![Invariant::always("paxos.one_value", |cluster: &Cluster<'_, Self>| {
-            let mut voters = BTreeMap::<_, NodeSet>::new();
-            for (node, record) in cluster.records() {
-                if let Record::Accepted { ballot, value } = *record {
-                    voters.entry((ballot, value)).or_default().insert(node);
-                }
-            }
-            voters.retain(|_, voters| voters.len() >= cluster.config().quorum);
-            let chosen = voters.keys().map(|(ballot, value)| (format!("ballot {ballot}"), value));
-            ensure_equal("chose", chosen)
-        })]
+        vec![
+            Invariant::always("paxos.one_value", one_value),
+            Invariant::always("paxos.durable_votes", durable_votes),
+        ]
     }
+}
+
+/// At most one value is chosen, by the durable votes of a quorum.
+fn one_value(cluster: &Cluster<'_, Paxos>) -> Result<(), String> {
+    let mut voters = BTreeMap::<_, NodeSet>::new();
+    for (node, record) in cluster.records() {
+        if let Record::Accepted { ballot, value } = *record {
+            voters.entry((ballot, value)).or_default().insert(node);
+        }
+    }
+    voters.retain(|_, voters| voters.len() >= cluster.config().quorum);
+    let chosen = voters.keys().map(|(ballot, value)| (format!("ballot {ballot}"), value));
+    ensure_equal("chose", chosen)
+}
+
+/// A proposer counts only durable votes. `one_value` does not see any other.
+fn durable_votes(cluster: &Cluster<'_, Paxos>) -> bool {
+    cluster.nodes().all(|node| {
+        let Some(value) = node.proposed else { return true };
+        let vote = Record::Accepted { ballot: node.ballot, value };
+        node.votes.iter().all(|voter| cluster.records_of(voter).contains(&vote))
+    })
 }

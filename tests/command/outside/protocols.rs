@@ -97,7 +97,9 @@ fn repaired_paxos_is_exhausted_with_the_same_counts_on_any_number_of_threads() {
 #[ignore = "slow"]
 fn a_sweep_finds_the_bug_of_paxos_and_ablate_finds_each_omitted_step() {
     let sweep = PROTOCOLS.run(&format!("sweep paxos.ron -n 2000 {PAXOS_BUG}"), 1);
-    assert!(sweep.contains(&format!("smallest seed {PAXOS_SEED}")), "{sweep}");
-    let ablated = PROTOCOLS.run("ablate paxos.ron -n 5000", 0);
-    assert!(ablated.contains("ForcePromise") && ablated.contains("AdoptHighest"), "{ablated}");
+    assert!(sweep.contains(&format!("\nseed {PAXOS_SEED}\n")), "{sweep}");
+    let ablated = PROTOCOLS.run("ablate paxos.ron -n 5000 --set checks=[Invariants]", 0);
+    for step in ["ForcePromise", "ForceAccept", "AdoptHighest"] {
+        assert!(ablated.contains(step), "{ablated}");
+    }
 }
