@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Lints and tests all Python code. It installs ruff, mypy, pytest and psycopg below `target`.
 # With `--all`, it also tests the oldest supported Python and the newest, which micromamba installs.
-# `--plugin PROGRAM` only tests the pytest plugin, which needs a built splitbrain.
+# `--plugin PROGRAM` only tests the pytest plugin, which needs a built splitbrain. `--starter PROGRAM`
+# only runs the test of `splitbrain new app`, which also needs PostgreSQL's binaries.
 set -euo pipefail
-if [ "${1:-}" = --plugin ]; then
+if [ "${1:-}" = --plugin ] || [ "${1:-}" = --starter ]; then
     program=$(realpath "${2:?name a built splitbrain, such as target/debug/splitbrain}")
 fi
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -80,6 +81,26 @@ plugin_tests() {
     PATH=$bin:$PATH PYTHONPATH=$PWD/sdk/python pytest --quiet -p no:cacheprovider tests/python/plugin
 }
 
+# starter_test PROGRAM: one schedule passes through the plugin, the runtime and the adapters.
+starter_test() {
+    local tools="$PWD/$TOOLS/starter"
+    [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
+    rm -rf "$tools/shop"
+    "$1" new app "$tools/shop"
+    ln -sf "$1" "$tools/bin/splitbrain"
+    "$tools/bin/pip" install --quiet --no-compile --requirement "$tools/shop/requirements.txt"
+
+    export PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$PWD/$TOOLS/bytecode SPLITBRAIN_CACHE=$tools/cache
+    cd "$tools/shop"
+    # The test must fail, with the starter's lost update.
+    PATH=$tools/bin:$PATH pytest --quiet --splitbrain-schedule=1,1@actor.buy:1:1 >output.txt || true
+    if ! tr -s '\n ' ' ' <output.txt | grep -q 'VIOLATED serial: .* stock is 1 instead of 0'; then
+        cat output.txt
+        echo "error: the starter's test does not report its race" >&2
+        exit 1
+    fi
+}
+
 # test_version NAME SPECIFICATION
 test_version() {
     if [ ! -x "$TOOLS/$1/bin/python" ]; then
@@ -90,6 +111,9 @@ test_version() {
 
 if [ "${1:-}" = --plugin ]; then
     plugin_tests "$program"
+    exit
+elif [ "${1:-}" = --starter ]; then
+    starter_test "$program"
     exit
 fi
 lint
