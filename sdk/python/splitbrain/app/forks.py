@@ -9,6 +9,7 @@ import os
 import socket
 import sys
 import threading
+import warnings
 from collections.abc import Callable
 from types import FrameType
 from typing import Any
@@ -16,6 +17,14 @@ from typing import Any
 from . import places, threads
 from .scheduler import SCHEDULER, Worker
 from .state import PROCESS
+
+
+def fork() -> int:
+    """Python warns of a fork with threads, which the project may have made an error. The warning
+    does not apply, because the other threads are parked and hold no real lock."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)
+        return os.fork()
 
 
 def replace(descriptor: int, replacement: socket.socket) -> None:

@@ -99,7 +99,7 @@ class _Fork:
         run_files = PROCESS.workspace.store.run(self.run)
 
         ours, theirs = socket.socketpair()
-        self._pid: int | None = os.fork()
+        self._pid: int | None = forks.fork()
         if self._pid == 0:
             for other in (ours, *inherited):
                 other.close()

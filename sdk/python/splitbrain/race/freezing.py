@@ -18,7 +18,7 @@ import traceback
 from typing import IO, NamedTuple
 
 from .. import debugger, wire
-from ..app import files, messages, processes, server
+from ..app import files, forks, messages, processes, server
 from ..app.handlers import current_execution
 from ..app.messages import Boot, Event
 from ..app.scheduler import SCHEDULER
@@ -58,13 +58,13 @@ def freeze(snapshot: resources.Snapshot) -> None:
     sandbox = Sandbox.current
     Sandbox.current = Sandbox.outside
     # The intermediate process ends at once, so that the first one adopts the frozen one.
-    if (intermediate := os.fork()) != 0:
+    if (intermediate := forks.fork()) != 0:
         os.waitpid(intermediate, 0)
         door.close()
         Sandbox.current = sandbox
         current_execution().end({}, None)
         halt()
-    if os.fork() != 0:
+    if forks.fork() != 0:
         os._exit(0)
 
     try:
@@ -119,7 +119,7 @@ class _Frozen:
             run = _RunId(sender["pid"], boot.run)
             self._note_start(run, boot)
             folder, run_files = self._new_folder(), self._files_of(run, sender)
-            if (pid := os.fork()) == 0:
+            if (pid := forks.fork()) == 0:
                 self._door.close()
                 debugger.Breakpoints.are_active = run == self._debugged
                 return _Birth(boot, sender["group"], folder, run_files, lines)
