@@ -75,12 +75,13 @@ def cases():
 
 
 @pytest.mark.parametrize(("project", "name", "expected"), list(cases()))
-def test_case(run, project, name, expected):
-    test = f"cases.py::{name}"
-    output = run(RACING / project, "-p", "pytest_splitbrain", "--splitbrain-budget=60", test)
+def test_case(run, environment, project, name, expected):
+    environment["PYTHONPATH"] += f":{RACING}"
+    plugins = ("-p", "pytest_splitbrain", "-p", "name_exception")
+    output = run(RACING / project, *plugins, "--splitbrain-budget=60", f"cases.py::{name}")
     outcome, *phrases = expected
     counted = re.findall(r"\d+ (passed|xfailed|skipped|error)", output.rpartition("= ")[2])
-    raised = re.findall(r"FAILED \S+ - (?:\S+\.)?(\w+):", output)
+    raised = re.findall(r"the test has raised (\w+)", output)
     assert {*counted, *raised} == {outcome}
     assert [phrase for phrase in phrases if phrase not in output] == []
 
