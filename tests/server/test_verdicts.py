@@ -91,7 +91,7 @@ def test_a_story_has_the_steps_of_the_built_in_database(splitbrain):
     bank = (ROOT / "tests/server/bank.ron").read_text()
     splitbrain.write("s.ron", bank)
     built_in, real = (
-        splitbrain("run", "s.ron", server=server, code=1).split(" checks ")[0]
+        splitbrain("run", "s.ron", server=server, code=1).split(" FAIL ")[0]
         for server in (False, True)
     )
     assert (built_in.count("ran SELECT"), real) == (2, built_in)

@@ -21,6 +21,7 @@ from ..app.inputs import RECORDER
 from ..race import call, host
 from ..race.state import TEST
 from .base import Adapter
+from .django import outside as django_outside
 from .django import testing as django_testing
 
 PYTEST = Adapter("pytest", "7.0 to 9")
@@ -129,7 +130,8 @@ class Runner:
                 "error", "the test has another name in the simulation: give its parameters `ids`"
             )
         session.items[:] = [item]
-        if TEST.description.has_django:
+        # Another test's module may have configured Django, and only in the user's own pytest.
+        if TEST.description.has_django and django_outside.is_configured():
             item.fixturenames.append("transactional_db")
 
         # This applies the test's own `filterwarnings`.
