@@ -26,6 +26,10 @@ ADAPTED = {
     "policy": """CREATE ROLE app_user; ALTER TABLE public.t ENABLE ROW LEVEL SECURITY;
         CREATE POLICY own ON public.t TO app_user, "Read ""Only" USING (id > 0);""",
     "schema of a role": "CREATE SCHEMA billing AUTHORIZATION accountant;",
+    "made with --clean": """ALTER TABLE ONLY public.u DROP CONSTRAINT u_pkey;
+        ALTER TABLE billing.u ALTER COLUMN id DROP DEFAULT; DROP TRIGGER audit ON public.u;
+        DROP INDEX public.u_id; DROP TABLE public.u; DROP FUNCTION public.f(a integer, b text);
+        DROP TYPE public.mood; BEGIN; DROP SCHEMA billing; COMMIT;""",
     "leakproof": "CREATE FUNCTION public.f() RETURNS int LANGUAGE sql LEAKPROOF AS 'SELECT 1';",
     "disabled triggers": """CREATE TABLE public.u (id int REFERENCES public.t);
         ALTER TABLE public.u DISABLE TRIGGER ALL; ALTER TABLE public.u ENABLE TRIGGER ALL;""",
@@ -45,6 +49,10 @@ def test_a_dump_loads_without_a_superuser(splitbrain, name):
     output = splitbrain("run", dumped(splitbrain, {**SKIPPED, **ADAPTED}[name]), code=1)
     assert "VIOLATED rules.rule" in output
     assert ("this statement is skipped" in output) == (name in SKIPPED)
+
+
+def test_a_list_with_a_missing_table_is_an_error(splitbrain):
+    assert "does not exist" in splitbrain("run", dumped(splitbrain, "DROP TABLE t, u;"), code=2)
 
 
 def test_a_trigger_is_never_skipped(splitbrain):

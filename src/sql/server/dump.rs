@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   statement ──a role is missing──▶ create the role, and run it again
+//!             ├─in a file, it drops what does not exist──▶ go on, as psql does
 //!             └─in a file, it needs a superuser──▶ skip it with a warning, and what builds on it
 //! ```
 //!
@@ -23,8 +24,10 @@ use std::ops::Range;
 
 const PERMISSION_DENIED: &str = "42501";
 const UNDEFINED_OBJECT: &str = "42704";
+const UNDEFINED_TABLE: &str = "42P01";
+const UNDEFINED_SCHEMA: &str = "3F000";
 /// The SQLSTATEs of a missing object, table, function and schema.
-const UNDEFINED: [&str; 4] = [UNDEFINED_OBJECT, "42P01", "42883", "3F000"];
+const UNDEFINED: [&str; 4] = [UNDEFINED_OBJECT, UNDEFINED_TABLE, "42883", UNDEFINED_SCHEMA];
 /// The objects that a run can do without, since any use of them is an error.
 const DISPENSABLE: [&str; 20] = [
     "ACCESS",
@@ -119,6 +122,9 @@ impl Loader<'_> {
         }
 
         let Some(mut problem) = rejection(&answer, sql, &rewritten) else { return Ok(()) };
+        if answer.error().is_some_and(|error| self.drops_missing_object(statement, &error)) {
+            return Ok(());
+        }
         problem.range = start + problem.range.start..start + problem.range.end;
         let Some(error) = answer.error().filter(|error| self.can_skip(statement, error)) else {
             return Err(problem);
@@ -134,7 +140,7 @@ impl Loader<'_> {
     /// Runs a statement. If it fails and may be skipped or repeated, its transaction stays usable.
     fn attempt(&mut self, statement: &ScriptStatement<'_>, sql: &str) -> Result<Answer, Problem> {
         let is_guarded = self.builder.proxy.is_in_transaction(self.id)
-            && (statement.lexemes[0].is_any(&["CREATE", "ALTER"])
+            && (statement.lexemes[0].is_any(&["CREATE", "ALTER", "DROP"])
                 || is_superusers_setting(statement));
         if is_guarded {
             self.request(statement, &[Message::query("SAVEPOINT splitbrain")])?;
@@ -173,6 +179,21 @@ impl Loader<'_> {
             self.warnings.push(Problem::new(first.clone(), message, help));
         }
         self.builder.proxy.database.add_role(role).map_err(|failure| problem_of(failure, first))
+    }
+
+    /// `pg_dump --clean` begins by dropping each object, constraint and default that it then creates.
+    fn drops_missing_object(&self, statement: &ScriptStatement<'_>, error: &Error) -> bool {
+        let lexemes = &statement.lexemes;
+        // With a list, the error of one item would also keep the others from taking effect.
+        let has_one_action = !lexemes.iter().any(|lexeme| lexeme.is(","));
+        let is_routine = lexemes.last().is_some_and(|lexeme| lexeme.is(")"));
+        let drops_object = lexemes[0].is("DROP") && (has_one_action || is_routine);
+        let drops_part = lexemes[0].is("ALTER")
+            && has_one_action
+            && lexemes.iter().any(|lexeme| lexeme.is("DROP"));
+        let is_table_missing = [UNDEFINED_TABLE, UNDEFINED_SCHEMA].contains(&error.code);
+        self.source == ScriptSource::File
+            && (drops_object && UNDEFINED.contains(&error.code) || drops_part && is_table_missing)
     }
 
     fn can_skip(&self, statement: &ScriptStatement<'_>, error: &Error) -> bool {
