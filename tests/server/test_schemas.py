@@ -55,6 +55,22 @@ def test_a_list_with_a_missing_table_is_an_error(splitbrain):
     assert "does not exist" in splitbrain("run", dumped(splitbrain, "DROP TABLE t, u;"), code=2)
 
 
+def test_an_untrusted_extension_exists_only_if_the_user_lists_it(splitbrain):
+    schema = f"{TABLE} CREATE EXTENSION IF NOT EXISTS bloom; CREATE INDEX ON t USING bloom (n);"
+    scenario = splitbrain.write("s.ron", system(schema, INCREMENT))
+    assert "SPLITBRAIN_EXTENSIONS" in splitbrain("run", scenario, code=2)
+
+    splitbrain.environment["SPLITBRAIN_EXTENSIONS"] = "bloom"
+    splitbrain("run", scenario)
+
+    splitbrain.environment["SPLITBRAIN_EXTENSIONS"] = "bloom,no_such_extension"
+    assert "install `no_such_extension`" in splitbrain("run", scenario, code=None)
+
+    # The cache must not keep it.
+    del splitbrain.environment["SPLITBRAIN_EXTENSIONS"]
+    splitbrain("run", scenario, code=2)
+
+
 def test_a_trigger_is_never_skipped(splitbrain):
     dump = """CREATE FUNCTION public.f() RETURNS trigger LANGUAGE c AS 'library', 'f';
         CREATE TRIGGER audit AFTER UPDATE ON public.t EXECUTE FUNCTION public.f();"""

@@ -267,6 +267,9 @@ pub(super) fn rejection(answer: &Answer, sql: &str, rewritten: &Rewritten) -> Op
     let code = error.field(b'C').unwrap_or_default();
     let message = error.field(b'M').unwrap_or_default();
     let help = match error.field(b'H').or_else(|| error.field(b'D')).or_else(|| error.field(b'W')) {
+        _ if code == "42501" && message.contains("create extension") => {
+            "list it in the variable SPLITBRAIN_EXTENSIONS, and write IF NOT EXISTS".to_owned()
+        }
         _ if code == "42501" => {
             "remove it; a scenario's SQL owns its database, but is no superuser".to_owned()
         }

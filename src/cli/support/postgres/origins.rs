@@ -6,7 +6,7 @@
 //! ```
 
 use super::{
-    administered::SUPERUSER,
+    administered::{Administered, SUPERUSER},
     binaries::Installation,
     cache::{Key, checksum},
     cluster::{SETTINGS, start_failure},
@@ -82,7 +82,34 @@ pub(super) fn key_of(site: &Site, source: &str) -> Option<Key> {
     let executable =
         File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?)).ok()?;
     let build = (executable.metadata().ok()?.len(), checksum(&executable).ok()?);
-    Some(Key::of(&(site.installation.identity(), build, source)))
+    Some(Key::of(&(site.installation.identity(), build, listed_extensions(), source)))
+}
+
+/// Returns the names in `SPLITBRAIN_EXTENSIONS`. An untrusted extension may read files or reach the
+/// network, so only the user of the command can ask for one, and no scenario file can.
+fn listed_extensions() -> Vec<String> {
+    let list = std::env::var("SPLITBRAIN_EXTENSIONS").unwrap_or_default();
+    list.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+/// Creates the listed extensions in the schema `public`, as the superuser.
+fn create_extensions(server: &mut Administered) -> Result<(), Failure> {
+    let names = listed_extensions();
+    if names.is_empty() {
+        return Ok(());
+    }
+
+    let backend = server.connect_as_superuser()?;
+    server.execute_on(backend, &["SET search_path = public"])?;
+    for name in names {
+        let quoted = name.replace('"', "\"\"");
+        let sql = format!(r#"CREATE EXTENSION IF NOT EXISTS "{quoted}" CASCADE"#);
+        server.execute_on(backend, &[sql.as_str()]).map_err(|failure| Failure {
+            help: format!("install `{name}` for this PostgreSQL, or take it off the list"),
+            ..failure
+        })?;
+    }
+    server.close_all(&[])
 }
 
 impl Origins {
@@ -109,7 +136,7 @@ impl Origins {
         let identity = self.site.installation.identity();
         let key = Key::of(&(identity, INITDB_ARGUMENTS, SETTINGS, PREPARATION, recipe));
 
-        let server = if self.created[index].get().is_none()
+        let mut server = if self.created[index].get().is_none()
             && let Some(server) = self.site.load(&key, &mut |_| true)
         {
             self.has_loaded_empty.store(true, Ordering::Relaxed);
@@ -118,6 +145,7 @@ impl Origins {
             let files = self.created[index].get_or_init(|| self.create(recipe, &key));
             self.site.start_copy(files.as_ref().map_err(Clone::clone)?)?
         };
+        create_extensions(&mut server)?;
         Ok(Box::new(Database::to_fill(server, &self.site)))
     }
 
