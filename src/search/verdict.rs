@@ -219,7 +219,9 @@ pub(crate) const IN_INVARIANT: &str = " in the invariant ";
 
 /// Returns the name of the invariant whose function has panicked, if one has.
 pub(crate) fn panicked_invariant(panic: &str) -> Option<&str> {
-    let (location, _) = panic.strip_prefix("panicked at ")?.split_once(":\n")?;
+    let located = panic.strip_prefix("panicked at ")?;
+    // A sweep joins the lines of the message.
+    let (location, _) = located.split_once(":\n").or_else(|| located.split_once(": "))?;
     location.split_once(IN_INVARIANT).map(|(_, name)| name)
 }
 

@@ -127,9 +127,8 @@ fn a_panic_in_an_invariant_names_the_invariant() {
             assert_contains(&printed, &["the invariant `fragile` of Broadcast panicked"]);
             assert!(!printed.contains("bug in splitbrain"), "{printed}");
         }
+        assert_contains(&failure(panic, &fields, "sweep -n 2"), &["in the invariant fragile"]);
     }
-    let sweep = failure("sweep", "protocol: Broadcast(panic: InInvariant)", "sweep -n 2");
-    assert_contains(&sweep, &["in the invariant fragile"]);
 }
 
 #[test]
