@@ -20,7 +20,7 @@ impl ModelVersion {
     /// The version of the files that releases up to 3e164f3c saved, which state none. Version 2
     /// gives the same runs.
     pub(crate) const UNSTATED: Self = Self(1);
-    pub(crate) const CURRENT: Self = Self(4);
+    pub(crate) const CURRENT: Self = Self(5);
 
     /// Returns whether the runs of this version have the correction.
     #[inline]
@@ -211,5 +211,13 @@ corrections! {
         VirtualProcessIds,
         /// A write to a table that the run has created counts as a write.
         WritesToNewTables,
+    }
+
+    version 5 {
+        // The disk
+
+        /// A power failure can leave any version of a sector since its last sync, and any subset of
+        /// more than 64 sectors.
+        AllCrashImages,
     }
 }

@@ -84,6 +84,15 @@ fn segment_file(segment: u32) -> FileName {
     FileName::numbered("log", segment)
 }
 
+/// Names the frame at the start of these bytes, for a story.
+pub(crate) fn name_frame(bytes: &[u8]) -> Option<String> {
+    let (frame, _) = frame::decode(bytes, Verify::Alone)?;
+    Some(match frame.kind {
+        frame::Kind::Change => format!("the frame of change {}", frame.lsn),
+        frame::Kind::Seal => format!("the seal after change {}", frame.lsn),
+    })
+}
+
 /// Reads all segment files. The handler's later effects wait for the reads.
 pub fn segments<P: Protocol>(ctx: &mut Ctx<'_, P>) -> Vec<Segment> {
     let names = ctx.file_names().into_iter().filter(|name| name.word() == "log");

@@ -195,6 +195,8 @@ pub enum Premise {
     Fault,
     /// No fault takes effect.
     NoFault,
+    /// A node restarts twice.
+    SecondRestart,
 }
 
 /// The obligations of one property that a run did not meet in time.

@@ -17,7 +17,13 @@ use crate::{
         text::{source::Span, spellings::synonym},
     },
     checkers,
-    scenario::{chaos::ChaosSettings, model::Scenario, presets, registry::Registry},
+    scenario::{
+        chaos::ChaosSettings,
+        crash_images::{self, CrashImages},
+        model::Scenario,
+        presets,
+        registry::Registry,
+    },
     workload,
 };
 
@@ -34,6 +40,12 @@ const CHAOS: FieldSchema = FieldSchema {
     name: "chaos",
     meaning: "Random faults, drawn for each seed.",
     form: Option::<ChaosSettings>::form,
+    bounds: Bounds::NONE,
+};
+const CRASH_IMAGES: FieldSchema = FieldSchema {
+    name: crash_images::SECTION,
+    meaning: "The disk's atomic unit, and the unsynced writes that survive a crash.",
+    form: CrashImages::form,
     bounds: Bounds::NONE,
 };
 const PRESET: FieldSchema = FieldSchema {
@@ -156,7 +168,7 @@ impl<'a> Context<'a> {
         let index = node.children.iter().take_while(is_before).count();
         self.schema = match (node.kind, layout) {
             (Kind::Parentheses, Schema::Fields(fields)) => {
-                self.fields = fields.iter().copied().chain(self.extra_field(fields)).collect();
+                self.fields = fields.iter().copied().chain(self.extra_fields(fields)).collect();
                 self.trail.push(key);
                 self.fields.iter().find(|field| field.name == key).map(|field| (field.form)())
             }
@@ -186,14 +198,13 @@ impl<'a> Context<'a> {
         Some(())
     }
 
-    fn extra_field(&self, own: &[FieldSchema]) -> Option<FieldSchema> {
+    fn extra_fields(&self, own: &[FieldSchema]) -> Vec<FieldSchema> {
+        let has_preset = |name| presets::all().any(|preset| preset.protocols.contains(&name));
         match self.trail[..] {
-            [SCENARIO] => Some(CHAOS),
-            [SCENARIO, "checks", _] => own.iter().all(|it| it.name != ONLY.name).then_some(ONLY),
-            [SCENARIO, "protocol", name] => {
-                presets::all().any(|preset| preset.protocols.contains(&name)).then_some(PRESET)
-            }
-            _ => None,
+            [SCENARIO] => vec![CHAOS, CRASH_IMAGES],
+            [SCENARIO, "checks", _] if own.iter().all(|it| it.name != ONLY.name) => vec![ONLY],
+            [SCENARIO, "protocol", name] if has_preset(name) => vec![PRESET],
+            _ => Vec::new(),
         }
     }
 

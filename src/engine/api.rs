@@ -7,6 +7,7 @@
 pub mod card;
 pub mod context;
 pub mod declarations;
+pub mod disk_handle;
 mod events;
 pub(crate) mod fault_hints;
 pub mod files;

@@ -12,6 +12,7 @@
 //! By default a random rule draws a *count* rather than using a rate, which would leave most runs
 //! without a fault.
 
+mod at_sync;
 pub(crate) mod chaos;
 mod decision_log;
 mod exit;
@@ -204,7 +205,7 @@ crate::settings! {
 pub struct SurvivingData {
     /// The number of log records.
     pub records: Option<u32>,
-    /// A bit mask of file sectors, ordered by file and sector. Sector `i` uses bit `i % 64`.
+    /// A bit mask of file sectors, ordered by file and sector. Those after the 64th are lost.
     pub sectors: Option<u64>,
     /// The number of directory changes.
     pub names: Option<u32>,
@@ -366,8 +367,14 @@ impl FaultAction {
     }
 
     /// Returns whether the fault can be injected at a log sync.
-    pub(crate) fn is_disk_fault(&self) -> bool {
-        matches!(self, Self::FailForce { .. } | Self::StallDisk { .. } | Self::BadDisk { .. })
+    pub(crate) fn can_strike_a_sync(&self) -> bool {
+        matches!(
+            self,
+            Self::Crash { .. }
+                | Self::FailForce { .. }
+                | Self::StallDisk { .. }
+                | Self::BadDisk { .. }
+        )
     }
 
     /// Returns whether the fault crashes a node that never restarts.

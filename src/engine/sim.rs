@@ -5,6 +5,7 @@
 
 mod admission;
 pub mod cancel;
+mod catalog;
 pub mod clock;
 pub(super) mod core;
 mod deferred;
@@ -23,3 +24,6 @@ pub mod setup;
 mod state_digest;
 mod timers;
 pub mod world;
+pub(crate) mod wreckage;
+
+pub(crate) use effects::{UNNAMED_STEP, UNNAMED_SYNC};

@@ -35,6 +35,7 @@ use super::{
     },
     observe::trace::TraceEntry,
     sim::runner::Catalog,
+    storage::images::KeptWrite,
 };
 use crate::base::{
     ids::{NodeId, OpId},
@@ -166,6 +167,15 @@ pub struct SurvivingFiles {
     pub names: u32,
     /// The total number of unsynced directory changes.
     pub names_all: u32,
+}
+
+/// The writes that a crash keeps, if `SurvivingFiles` cannot hold them.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct ExploredImage {
+    pub(crate) kept: Vec<KeptWrite>,
+    /// The number of branches that have chosen the surviving sectors, writes and names.
+    pub(crate) branch_count: usize,
 }
 
 /// The current activity of a disk.
@@ -343,6 +353,18 @@ pub trait UntimedDriver {
     /// changes their keys, so it precedes the first state.
     #[doc(hidden)]
     fn ignore_silent_records(&mut self) {}
+
+    /// Returns the image that a transition's crash leaves of the node's files.
+    #[doc(hidden)]
+    fn image(&self, _transition: TransitionId) -> ExploredImage {
+        ExploredImage::default()
+    }
+
+    /// Returns whether a crash has had too many images to try all.
+    #[doc(hidden)]
+    fn has_omitted_images(&self) -> bool {
+        false
+    }
 
     /// Also tells states apart by their `Debug` text, which has the fields that `Serialize` skips.
     /// This changes their keys, so it precedes the first state.

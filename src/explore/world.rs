@@ -66,6 +66,7 @@ mod compound;
 mod describe;
 mod exercised;
 mod key;
+pub(crate) mod panics;
 mod path;
 mod postponement;
 mod successors;
@@ -309,6 +310,8 @@ pub struct WorldModel {
     ignores_clients: bool,
     /// Whether a node's message to itself precedes every other step; see [`Self::complete`].
     delivers_local_first: Cell<bool>,
+    /// The step that an unreduced search has tried last.
+    latest_input: Cell<Option<(NodeId, NodeInput)>>,
     cache: RefCell<ModelCache>,
 }
 
@@ -398,6 +401,7 @@ impl WorldModel {
             compares_skipped_fields,
             ignores_clients,
             delivers_local_first: Cell::new(false),
+            latest_input: Cell::new(None),
             cache,
         }
     }
@@ -421,6 +425,11 @@ impl WorldModel {
     /// Returns whether the property is an invariant that has read a clock, which withholds its verdict.
     pub(crate) fn reads_clock(&self, property: &str) -> bool {
         self.exploration_coverage().reading_clocks.contains(property)
+    }
+
+    /// Returns whether a crash had too many images to try all, so that no search is exhaustive.
+    pub(crate) fn has_omitted_images(&self) -> bool {
+        self.exploration_coverage().has_omitted_images
     }
 
     pub(crate) fn is_reduced(&self) -> bool {

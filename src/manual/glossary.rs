@@ -363,9 +363,9 @@ pub(super) const DISK_TERMS: &[Term] = &[
     term(
         &["raw-files"],
         "Byte-addressed files, for protocols that define their own on-disk format. A write is \
-         visible at once, and durable only after a sync. Each 512-byte sector is written \
-         atomically, but a write of several sectors may be torn, so a crash with k unsynced \
-         sectors leaves one of 2^k disk images. A file whose directory entry is not synced can be \
+         visible at once, and durable only after a sync. A crash can leave any version \
+         of each 512-byte sector since its last sync, so a write of several sectors may be torn. \
+         The section `crash_images` sets a smaller or larger unit. A file whose directory entry is not synced can be \
          lost, even if its content is synced.",
         "ctx.write_file(name, 0, bytes); ctx.sync_file(Step::ForceRecord, name)",
     ),
@@ -381,8 +381,8 @@ pub(super) const DISK_TERMS: &[Term] = &[
     term(
         &["sectors"],
         "The unsynced sectors that survive a crash, numbered from 0 by file and then by write. By \
-         default the seed chooses none, all, a prefix or an arbitrary subset, with equal \
-         probability.",
+         default the seed chooses. A number is at most 63; the section `crash_images` can name any \
+         write.",
         "do: Crash(node: Actor, down: \"10ms\", sectors: [1])",
     ),
     term(

@@ -131,7 +131,7 @@ pub(super) fn follow(backend: &Backend<'_>, request: &FollowRequest) -> Result<V
     keep_nearest(&mut steps, Time::from_nanos(request.at));
     let violation = String::new();
     let setup = Vec::new();
-    let story = Story { property: "", violation, steps, keys: vec![key], setup };
+    let story = Story { property: "", violation, steps, keys: vec![key], setup, file_crash: None };
     Ok(json!({
         "steps": steps_json(&run, &story),
         "total": total,

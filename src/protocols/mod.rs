@@ -55,6 +55,8 @@ pub mod retry_storm;
 
 pub mod cqrs;
 
+pub mod key_value;
+
 mod raft;
 
 mod process;

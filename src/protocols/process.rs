@@ -14,6 +14,7 @@
 //! Limits: `explore` is not supported, because a program's states cannot be compared.
 
 mod effects;
+mod files;
 mod manifest;
 mod payload;
 mod requests;
@@ -55,6 +56,9 @@ pub(crate) struct Process {
     /// The recovered log, until the boot passes it to the program.
     log: Vec<Record>,
     instance: Option<Instance>,
+    /// They follow from the instance's inputs.
+    #[serde(skip_serializing)]
+    files: files::OpenFiles,
 }
 
 /// Shows the fields that the program reports.
@@ -183,9 +187,29 @@ impl Protocol for Process {
 }
 
 impl Process {
+    /// Runs a handler of the program, which pauses at each call to the disk until it has the result.
     fn call(&mut self, ctx: &mut Ctx<'_>, call: &Call<'_>) {
+        let mut result = self.exchange(ctx, call);
+        while let Some(members) = result {
+            result = self.exchange(ctx, &Call { on: "result", members: &members, ..*call });
+        }
+    }
+
+    /// Sends an input and performs its effects. Returns the result if they end with a call to the disk.
+    fn exchange(&mut self, ctx: &mut Ctx<'_>, call: &Call<'_>) -> Option<String> {
         let instance = self.instance.as_mut().expect("a node's first event is its boot");
-        instance.call(ctx, call, &mut effects::perform);
+        let mut result = None;
+        instance.call(ctx, call, &mut |ctx, name, effect| match name {
+            _ if result.is_some() => {
+                Err("a `file` effect must be the last of its reply".to_owned())
+            }
+            "file" => self.files.call(ctx, effect).map(|members| result = Some(members)),
+            _ => effects::perform(ctx, name, effect),
+        });
+        if result.is_some() {
+            instance.continue_event();
+        }
+        result
     }
 }
 

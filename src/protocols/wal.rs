@@ -52,6 +52,7 @@ use crate::{
             files::SyncFailureAction,
             protocol::{FaultTolerance, LivenessQuorum, Protocol},
         },
+        observe::work::Work,
         storage::disk::FileName,
     },
     protocols::prelude::*,
@@ -275,7 +276,7 @@ impl Protocol for Wal {
     const UNDERSTANDS: &'static [RequestKind] = &[RequestKind::Read, RequestKind::Write];
     const EXAMPLE_WORKLOAD: &'static str =
         r#"Registers(clients: 2, rate: "50/s", keys: 8, until: "2s")"#;
-    const EXAMPLE_CHECKS: &'static str = "Linearizable, Progress";
+    const EXAMPLE_CHECKS: &'static str = "Recovery, Progress";
     const PROMISES: Guarantees<Config> = guarantees::GUARANTEES;
     type Config = Config;
     type Message = Message;
@@ -320,6 +321,7 @@ impl Protocol for Wal {
     /// Recovers from the files, then starts the timers.
     fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
         if let Err(error) = self.recover(ctx) {
+            ctx.note(|| Work::remark(format!("restarted, and found that {}", error.reason)));
             ctx.emit(Fact::Refuses(u64::from(error.lsn.0)));
             self.role = Role::RecoveryFailed(error.reason);
             return;
@@ -341,7 +343,10 @@ impl Protocol for Wal {
     }
 
     fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare(events::WAL)
+        Declarations {
+            name_write: Some(pages::name_write),
+            ..crate::vocabulary::declare(events::WAL)
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

@@ -39,6 +39,7 @@ pub mod xy_plot;
 mod breakers;
 mod caption;
 mod clocks;
+pub(super) mod crash_image;
 pub(super) mod deadlock;
 mod faults;
 mod frame;
@@ -133,6 +134,9 @@ pub fn all(run: &Run, plan: &Plan) -> Vec<(&'static str, Chart)> {
             if deadlock.is_told { 0 } else { charts.len() },
             ("deadlock", deadlock.chart()),
         );
+    }
+    if let Some(image) = story.as_ref().and_then(|story| crash_image::CrashImage::of(run, story)) {
+        charts.push(("crash_image", image.chart()));
     }
     if let Some((story, waterfall)) = story.as_ref().zip(waterfall) {
         charts.insert(0, ("waterfall", waterfall.chart(run, story)));

@@ -262,11 +262,15 @@ impl<'a> EventFormatter<'a> {
             TraceKind::Step => format!("step {}", step_title(&self.run.catalog, entry.label)),
             TraceKind::Timer => format!("timer {text}"),
             TraceKind::Crash => {
-                let lost = describe_lost_records(self.run.details().lost_in(entry.event));
-                match lost {
+                let details = self.run.details();
+                let crash = match describe_lost_records(details.lost_in(entry.event)) {
                     Some(lost) => format!("crashes, losing {lost}"),
                     None if text.is_empty() => "crashes".to_owned(),
                     None => format!("crashes, {text}"),
+                };
+                match details.file_crash(entry.event) {
+                    Some(files) => format!("{crash}; its disk {}", sanitize(&files.describe())),
+                    None => crash,
                 }
             }
             TraceKind::Boot if entry.at.as_nanos() == 0 => "starts".to_owned(),

@@ -24,10 +24,21 @@ pub(crate) fn with_panic(mut run: Run, message: &str) -> Run {
         says: clipped(&EventFormatter::of(&run).line(entry), WIDTH),
     };
     let citations = last_handled(&run).map(cite).into_iter().collect();
-    let witness = Witness { sentence: message.trim_end().to_owned(), citations };
+    let witness = Witness { sentence: with_short_location(message.trim_end()), citations };
     let note = "the run ended here, so no other property was checked".to_owned();
     run.judgements.push(check_result(PANIC, Some(witness), 1, note));
     run
+}
+
+/// Names a file of a downloaded crate from that crate's folder on, so that its line fits on a screen.
+fn with_short_location(message: &str) -> String {
+    let (location, rest) = message.split_at(message.find('\n').unwrap_or(message.len()));
+    let in_registry =
+        location.strip_prefix("panicked at ").and_then(|it| it.split_once("/registry/src/"));
+    match in_registry.and_then(|(_, path)| path.split_once('/')) {
+        Some((_, in_crate)) => format!("panicked at {in_crate}{rest}"),
+        None => message.to_owned(),
+    }
 }
 
 /// Shortens a program's failure to its summary, for a screen that cannot keep a traceback's lines.

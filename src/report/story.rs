@@ -24,6 +24,7 @@ mod selection;
 pub(super) mod sequence;
 mod setup;
 mod step;
+mod storage;
 mod system;
 mod system_steps;
 #[cfg(test)]
@@ -35,6 +36,7 @@ pub(crate) use key::Key;
 pub(crate) use lines::{Length, step_lines};
 pub(super) use setup::safeguard;
 pub(crate) use step::{Step, StepKind};
+pub(super) use storage::{describe_series, is_same_series};
 
 #[doc(hidden)]
 #[deprecated]
@@ -64,10 +66,11 @@ use events::Wording;
 use protocol::ProtocolSlice;
 use selection::{Candidate, ROOM, STATE_ROOM};
 use setup::Circumstances;
+pub(crate) use storage::has_disturbed_files;
 use system::SystemSlice;
 
 /// A longer run is not recorded again for its story, which then has only faults and cited events.
-const STORY_EVENTS_MAX: u64 = 200_000;
+pub(crate) const STORY_EVENTS_MAX: u64 = 200_000;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Story {
@@ -79,6 +82,8 @@ pub(crate) struct Story {
     pub(crate) keys: Vec<Key>,
     /// Whole sentences about the settings and disabled safeguards that permit the violation.
     pub(crate) setup: Vec<String>,
+    /// The last of its crashes that has lost changes to files.
+    pub(crate) file_crash: Option<EventId>,
 }
 
 /// Which faults a story tells.
@@ -112,9 +117,9 @@ pub(crate) fn record(plan: &Plan, seed: Seed, events: Option<u64>) -> Option<Run
 }
 
 /// Returns whether the steps of a run can explain its failure. Those of a panic cannot, unless a
-/// program's handler has raised an exception.
+/// program's handler has raised an exception, or it has followed a crash of a node with files.
 pub(crate) fn can_explain(run: &Run) -> bool {
-    !run.has_panicked() || raised(run).is_some()
+    !run.has_panicked() || raised(run).is_some() || has_disturbed_files(run)
 }
 
 /// Returns the handlers of the slice of a system's violation, and the roles of its nodes.
@@ -173,6 +178,10 @@ impl Story {
         let setup = setup::of(run, property, &draft.slice, &draft.circumstances);
 
         let mut told = selection::select(run, draft.candidates, draft.room);
+        if run.has_panicked() && raised(run).is_none() && has_disturbed_files(run) {
+            // The slice of a panic has only its handler, which `storage` tells with its reads.
+            told.clear();
+        }
         let wording = Wording::of(run, &faults);
         let is_scripted = run.details().is_scripted;
         match wanted {
@@ -183,13 +192,14 @@ impl Story {
         if is_scripted {
             told.extend(needed::requests(&wording, &told));
         }
+        let file_crash = storage::add_steps(&wording, witness, &mut told);
         let steps = selection::merge(run, &selection::in_order(told));
         assert!(steps.is_sorted_by_key(|step| step.at), "a story is in the order of time");
 
         // An exception's traceback follows its first line.
         let summary = witness.sentence.lines().next().filter(|_| raised(run).is_some());
         let violation = sanitize(&summary.unwrap_or(&witness.sentence).replace('\n', " "));
-        Some(Self { property, violation, steps, keys: draft.keys, setup })
+        Some(Self { property, violation, steps, keys: draft.keys, setup, file_crash })
     }
 }
 

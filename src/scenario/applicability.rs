@@ -98,6 +98,11 @@ pub(super) fn has_raw_files(protocol: &str) -> bool {
     WITH_RAW_FILES.contains(&protocol)
 }
 
+/// Like [`has_raw_files`], but also true if the user's program decides whether it uses files.
+pub(super) fn may_have_raw_files(protocol: &str) -> bool {
+    has_raw_files(protocol) || protocol == "Process"
+}
+
 /// Returns whether a built-in protocol writes to disk.
 pub(super) fn has_disk(protocol: &str) -> bool {
     !WITHOUT_DISK.contains(&protocol)
@@ -120,7 +125,7 @@ pub(super) fn immunity(protocol: &str, fault: &FaultSpec) -> Option<(&'static st
         FaultSpec::BadDisk {
             how: DiskFault::Full | DiskFault::Rots { .. } | DiskFault::Misdirects,
             ..
-        } if !has_raw_files(protocol) => Some((
+        } if !may_have_raw_files(protocol) => Some((
             "keeps a record log, and this fault affects only raw files",
             "`FailForce`, `StallDisk`, `how: Lies` and `how: Slow(…)` affect record logs",
         )),

@@ -61,7 +61,8 @@ pub enum FaultSpec {
         /// The number of unsynced log records that survive; random by default.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         keeps: Option<u32>,
-        /// The unsynced sectors of raw files that survive, numbered from 0; random by default.
+        /// The unsynced sectors of raw files that survive, numbered from 0; random by default. The
+        /// section `crash_images` can name writes instead.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sectors: Option<Vec<u8>>,
         /// The number of unsynced directory changes that survive; random by default.
@@ -116,7 +117,8 @@ pub enum FaultSpec {
     },
     /// A node's next sync of its log fails and the node stops, like a database that can no
     /// longer trust its log. If the sync of a raw file fails, the protocol decides whether the node
-    /// stops, retries (which succeeds without writing anything) or ignores the error. As on Linux,
+    /// stops, retries (which succeeds without writing anything) or ignores the error; a disk handle
+    /// returns the error from its next sync, or with a random trigger from one of the next four. As on Linux,
     /// the dirty pages are then marked clean; `disk: (failed_sync: …)` determines the result of
     /// reading them.
     FailForce {

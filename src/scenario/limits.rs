@@ -44,7 +44,10 @@ impl Runner<'_> {
     /// States the limit on recordings that stopped the latest run, if one did.
     pub(crate) fn recording_limit(&self) -> Option<String> {
         let limit = match self.simulation().trace().exceeded_limit()? {
-            MemoryLimit::MessagesInFlight | MemoryLimit::Sql(_) | MemoryLimit::Work(_) => {
+            MemoryLimit::MessagesInFlight
+            | MemoryLimit::Disk
+            | MemoryLimit::Sql(_)
+            | MemoryLimit::Work(_) => {
                 return None;
             }
             MemoryLimit::RecordedEvents => format!("{RECORDED_EVENTS_MAX} events"),
@@ -58,6 +61,11 @@ impl Runner<'_> {
     /// Explains the limit on memory or work that stopped the latest run, if one did.
     pub(crate) fn memory_limit_reason(&self) -> Option<String> {
         Some(match self.simulation().trace().exceeded_limit()? {
+            MemoryLimit::Disk => format!(
+                "a node's files exceed the simulated disk's limit of {} MiB: write less, or let \
+                 the storage engine allocate smaller files",
+                crate::engine::api::disk_handle::DISK_BYTES_MAX >> 20
+            ),
             MemoryLimit::Sql(error) => {
                 format!("a handler's SQL exceeds a limit of the simulator: {error}")
             }

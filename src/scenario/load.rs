@@ -228,6 +228,7 @@ impl Loader<'_> {
         let workload = workload?;
         let (link, client_link, force) = samplers?;
         warnings.extend(self.warnings(&scenario, (protocol.as_ref(), catalog.as_ref()), heal_at));
+        let crashes = self.crash_model(&scenario, &mut warnings);
         let links = resolved.links.into_iter();
         let mut setup = RunSetup {
             links: links.map(|(endpoints, change)| (endpoints, change(&link))).collect(),
@@ -242,7 +243,7 @@ impl Loader<'_> {
             until: workload.until().map_or(end, |until| Time::ZERO + until),
             workload,
             targets: resolved.targets,
-            script: resolved.script.with_version(self.version()),
+            script: resolved.script.with_models(self.version(), crashes),
             patience: scenario.patience,
             manners: self.client_policy(&scenario.clients),
             rules: resolved.rules,

@@ -52,6 +52,7 @@ pub mod run;
 pub(crate) mod schema_files;
 mod server_faults;
 
+pub(crate) mod crash_images;
 pub mod custom_history;
 pub(crate) mod findings;
 

@@ -14,7 +14,7 @@
 
 pub use super::faults::FaultSpec;
 
-use super::{chaos, script::ScriptText, version};
+use super::{chaos, crash_images, script::ScriptText, version};
 use crate::{
     base::{
         quantity::PartsPerMillion,
@@ -118,7 +118,7 @@ impl Scenario {
 /// Returns a scenario's syntax tree without the fields that the public `Scenario` cannot hold.
 pub(super) fn public_sections<'n>(text: &str, root: &'n SyntaxNode) -> Cow<'n, SyntaxNode> {
     let mut root = Cow::Borrowed(root);
-    for name in [chaos::SECTION, version::FIELD] {
+    for name in [chaos::SECTION, crash_images::SECTION, version::FIELD] {
         // A repeated field stays, and is rejected.
         if root.field(text, name).is_some()
             && let SyntaxKind::Fields(fields) = &mut root.to_mut().kind
@@ -138,6 +138,7 @@ fn patience() -> Duration {
 pub const SECTIONS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<Network>("network"),
     ArgumentSchema::of::<Disk>("disk"),
+    ArgumentSchema::of::<crash_images::CrashImages>("crash_images"),
     ArgumentSchema::of::<Clocks>("clocks"),
     ArgumentSchema::of::<Service>("service"),
     ArgumentSchema::of::<Clients>("clients"),
@@ -419,11 +420,11 @@ pub enum TriggerSpec {
         #[serde(default)]
         to: Option<String>,
     },
-    /// when: EachForce(chance: "1%"): at each synced log write of any node or of `nodes`, with this
-    /// probability. For disk faults.
+    /// when: EachForce(chance: "1%"): at each sync of a log or a file, of any node or of `nodes`, with
+    /// this probability. For disk faults, and for a `Crash`, which interrupts the sync.
     #[serde(skip_serializing)]
     EachForce {
-        /// The probability per synced log write.
+        /// The probability per sync.
         chance: Probability,
         /// Only at these nodes.
         #[serde(default)]

@@ -357,6 +357,7 @@ impl Runner<'_> {
     /// Returns the partial run after a handler panicked: everything recorded so far, without
     /// verdicts.
     pub fn so_far(&mut self, seed: Seed) -> Run {
+        self.simulation.clear_wreckage();
         let at = self.simulation.entries().last().map_or(Time::ZERO, |entry| entry.at);
         let outcome = StopReason::Finished;
         let end = self.plan.setup.end;

@@ -375,7 +375,7 @@ impl Resolver<'_> {
         {
             let message = format!(
                 "sector {out_of_range} is out of range: unsynced sectors are numbered from 0 \
-                     to 63"
+                     to 63, and `crash_images` can name any part of a write"
             );
             self.error(Code::BadSetting, self.field_span(node, "sectors"), message);
         }
@@ -401,9 +401,9 @@ impl Resolver<'_> {
                 Engine::Before(EventFilter { watch: TriggerEvent::Deliver, .. }, _) => {
                     "a message that has arrived can only be lost"
                 }
-                _ => "this fault needs a message, but the rule's trigger matches none",
+                _ => "this fault needs a message, but its `when` matches none",
             };
-            let help = "use `EachMessage` or `Before(event: Send(…))`";
+            let help = r#"write `when: EachMessage(chance: "10%")`, or `Before(event: Send(…))`"#;
             let diagnostic = Diagnostic::error(Code::NeverFires, node.anchor(), message).help(help);
             return self.errors.push(diagnostic.label("no message"));
         }
@@ -423,8 +423,8 @@ impl Resolver<'_> {
             let message = format!("`{trigger}` allows only `Crash(node: Actor)`");
             self.error(Code::NeverFires, node.anchor(), message);
         }
-        if matches!(when, Engine::EachForce { .. }) && !action.is_disk_fault() {
-            let message = "`EachForce` allows only `FailForce`, `StallDisk` or `BadDisk`";
+        if matches!(when, Engine::EachForce { .. }) && !action.can_strike_a_sync() {
+            let message = "`EachForce` allows only `Crash`, `FailForce`, `StallDisk` or `BadDisk`";
             self.error(Code::NeverFires, node.anchor(), message);
         }
     }

@@ -13,6 +13,7 @@
 //! semantics.
 
 use super::resolve::Resolver;
+use crate::engine::sim::{UNNAMED_STEP, UNNAMED_SYNC};
 use crate::{
     base::{
         ids::{ClientId, Topic},
@@ -45,7 +46,7 @@ pub struct ScriptText {
     pub messages: Vec<MessageLine>,
     /// The latencies of forced log writes.
     pub forces: Vec<ScriptedDuration>,
-    /// The latencies of file syncs, each identified by its protocol step.
+    /// The latencies of file syncs, each identified by its protocol step, or as `unnamed sync`.
     pub syncs: Vec<ScriptedDuration>,
     /// The durations of randomized timers.
     pub timers: Vec<ScriptedDuration>,
@@ -291,7 +292,10 @@ impl Resolver<'_> {
             self.span_line(line, label.map(DelaySource::Force), syntax, &mut resolved);
         }
         for (line, syntax) in script.syncs.iter().zip(syncs) {
-            let step = self.step(&line.label, syntax);
+            let step = match line.label.as_str() {
+                UNNAMED_SYNC => Some(UNNAMED_STEP),
+                name => self.step(name, syntax),
+            };
             self.span_line(line, step.map(DelaySource::Sync), syntax, &mut resolved);
         }
         for (line, syntax) in script.timers.iter().zip(timers) {

@@ -13,6 +13,7 @@
 //! Limits: a draft has constant link and disk latencies. Deviations are scripted decisions.
 
 use super::{
+    crash_images::{self, CrashImages},
     model::{Expect, Fault, Order},
     presets::defaults_to_fifo,
     script::{ScriptSection, ScriptText},
@@ -20,7 +21,11 @@ use super::{
 };
 use crate::{
     base::text::sanitize::sanitize,
-    base::{table::Table, text::encode::encode, time::Duration},
+    base::{
+        table::Table,
+        text::{decode::decode, encode::encode, source::Span},
+        time::Duration,
+    },
     engine::{
         events::request_kinds::RequestKind,
         faults::script::ScriptFallback,
@@ -67,8 +72,8 @@ pub struct Draft {
     /// The client requests, in time order.
     pub operations: Vec<ScriptedRequest>,
     /// The custom requests in scenario syntax, keyed by operation number. Operations are counted
-    /// from 1; key 0 holds the `links` and `labels` of the network, if it has any, and the last
-    /// key the scenario's `version`, unless that is the current one.
+    /// from 1; key 0 holds the `links` and `labels` of the network, if it has any. The last two
+    /// keys hold the scenario's `crash_images` and `version`, unless those have their defaults.
     pub words: Table<u32, String>,
     /// The fault rules.
     pub faults: Vec<Fault>,
@@ -91,8 +96,32 @@ pub struct Draft {
 const NETWORK_OVERRIDES: u32 = 0;
 /// The key of an earlier version than the current one, for the same reason.
 const VERSION: u32 = u32::MAX;
+const CRASH_IMAGES: u32 = u32::MAX - 1;
 
 impl Draft {
+    /// Returns the section `crash_images`, without the lines of faults that have been removed.
+    pub(crate) fn crash_images(&self) -> CrashImages {
+        let Some(text) = self.words.get(&CRASH_IMAGES) else { return CrashImages::default() };
+        let images = decode::<CrashImages>(text, Span { start: 0, end: text.len() });
+        let mut images = images.expect("the text was written by `set_crash_images`");
+        images.kept.retain(|line| self.faults.iter().any(|fault| fault.id == line.fault));
+        images
+    }
+
+    pub(crate) fn set_crash_images(&mut self, images: &CrashImages) {
+        self.words.remove(&CRASH_IMAGES);
+        self.words.extend(images.text().map(|text| (CRASH_IMAGES, text)));
+    }
+
+    /// Adds lines to the section `crash_images`.
+    pub(crate) fn keep_writes(&mut self, lines: &[crash_images::KeptLine]) {
+        if !lines.is_empty() {
+            let mut images = self.crash_images();
+            images.kept.extend_from_slice(lines);
+            self.set_crash_images(&images);
+        }
+    }
+
     /// Sets the version that the text states.
     pub(crate) fn set_version(&mut self, version: ModelVersion) {
         self.words.remove(&VERSION);
@@ -118,7 +147,7 @@ impl Draft {
     /// Numbers the operations from 1, in order. Each keeps its custom request.
     pub(crate) fn renumber_operations(&mut self) {
         let mut old = std::mem::take(&mut self.words);
-        for key in [NETWORK_OVERRIDES, VERSION] {
+        for key in [NETWORK_OVERRIDES, CRASH_IMAGES, VERSION] {
             self.words.extend(old.remove(&key).map(|text| (key, text)));
         }
         for (request, number) in self.operations.iter_mut().zip(1..) {
@@ -153,6 +182,9 @@ impl Draft {
         if !self.faults.is_empty() {
             let faults = self.faults.iter().map(line).collect::<Vec<_>>();
             push_field(&mut text, "faults", &list(&faults, 1));
+        }
+        if let Some(images) = self.crash_images().text() {
+            push_field(&mut text, crash_images::SECTION, &images);
         }
         let current = ModelVersion::CURRENT.to_string();
         push_field(&mut text, version::FIELD, self.words.get(&VERSION).unwrap_or(&current));

@@ -22,6 +22,7 @@
 mod timers;
 
 use super::{
+    block::PanicCatcher,
     fingerprint::normalize_witness,
     freeze::{expectation_of, freeze, message_line, trigger_inside, use_actor_as_target},
 };
@@ -35,16 +36,19 @@ use crate::{
         },
         network::Endpoint,
         observe::trace::details::EntryDetails,
-        storage::device::DiskModel,
+        sim::setup::RunSetup,
+        storage::{device::DiskModel, images::KeptWrite},
     },
     explore::{
         breadth_first::Counterexample,
         world::{
             WorldModel,
             actions::{PathAction, PathEvent},
+            panics::PanickingPath,
         },
     },
     scenario::{
+        crash_images::KeptLine,
         faults::sector_indices,
         load::load,
         model::{Event, Expect},
@@ -53,6 +57,7 @@ use crate::{
     },
     search::prelude::*,
 };
+use std::sync::Arc;
 
 #[doc(hidden)]
 #[deprecated]
@@ -105,12 +110,7 @@ pub fn export(
 ) -> Result<Draft, ExportError> {
     let attempt = |scripts_timers| {
         let mut exporter = Exporter { scripts_timers, ..Exporter::new(registry, plan, model) };
-        for (index, action) in model.acts(&counterexample.path).iter().enumerate() {
-            if !exporter.add_action(action)? {
-                let description = counterexample.story.get(index).cloned().unwrap_or_default();
-                return Err(ExportError::DoesNotHappen { step: index + 1, what: description });
-            }
-        }
+        exporter.add_path(model, counterexample)?;
         exporter.finish(plan, model, counterexample)
     };
     let exported = attempt(false).or_else(|error| attempt(true).map_err(|_| error));
@@ -121,6 +121,28 @@ pub fn export(
         }
         None => error,
     })
+}
+
+/// Converts a path to a panic to a scenario, and verifies that it panics.
+pub(crate) fn export_panic(
+    registry: &Registry,
+    plan: &Plan,
+    model: &WorldModel,
+    PanickingPath { found, last_action }: &PanickingPath,
+    catch: &PanicCatcher,
+) -> Result<Draft, ExportError> {
+    let mut exporter = Exporter::new(registry, plan, model);
+    exporter.add_path(model, found)?;
+    // Scheduling a timer runs the draft up to its firing, which panics.
+    let is_timer = matches!(last_action.what, PathEvent::Timer(..));
+    _ = catch(&mut || _ = exporter.add_action(last_action));
+    let remaining = if is_timer { TIMER_LOOKAHEAD } else { ACTION_INTERVAL };
+    if catch(&mut || _ = exporter.run_draft(remaining)).is_ok() {
+        return Err(ExportError::NotTheSame("no handler panics".to_owned()));
+    }
+    exporter.draft.run_for = exporter.now + remaining;
+    exporter.draft.story.clone_from(&found.story);
+    Ok(exporter.draft)
 }
 
 struct Exporter<'a> {
@@ -140,14 +162,21 @@ struct Exporter<'a> {
     scripts_timers: bool,
     /// The timer of each line of the script's `timers`.
     held_timers: Vec<DelayKey>,
+    /// The writes that the crash of the current action keeps.
+    kept_writes: Vec<KeptWrite>,
 }
 
 impl<'a> Exporter<'a> {
     fn new(registry: &'a Registry, plan: &Plan, model: &WorldModel) -> Self {
-        let run = plan.runner().run(Seed(1), Recording::Full);
+        // The scenario's own faults could make this run panic.
+        let mut calm = RunSetup { rules: Vec::new(), ..RunSetup::clone(&plan.setup) };
+        calm.script.chaos = None;
+        let run = plan.runner_of(Arc::new(calm)).run(Seed(1), Recording::Full);
         let mut draft = freeze(plan, &run);
+        let images = draft.crash_images();
         draft.words = model.written();
         draft.set_version(plan.version());
+        draft.set_crash_images(&images);
         draft.script = ScriptText { otherwise: ScriptFallback::Calm, ..ScriptText::default() };
         (draft.latency, draft.client_latency) = (NEVER, NEVER);
         (draft.force, draft.patience) = (NEVER, NEVER);
@@ -170,6 +199,7 @@ impl<'a> Exporter<'a> {
             choices_made: 0,
             scripts_timers: false,
             held_timers: Vec::new(),
+            kept_writes: Vec::new(),
         }
     }
 
@@ -189,6 +219,18 @@ impl<'a> Exporter<'a> {
         })?;
         let run = plan.runner().run(Seed(1), Recording::Full);
         Ok((plan, run))
+    }
+
+    fn add_path(&mut self, model: &WorldModel, found: &Counterexample) -> Result<(), ExportError> {
+        let actions = model.acts(&found.path).into_iter().zip(model.kept_writes(&found.path));
+        for (index, (action, kept_writes)) in actions.enumerate() {
+            self.kept_writes = kept_writes;
+            if !self.add_action(&action)? {
+                let what = found.story.get(index).cloned().unwrap_or_default();
+                return Err(ExportError::DoesNotHappen { step: index + 1, what });
+            }
+        }
+        Ok(())
     }
 
     fn add_action(&mut self, action: &PathAction) -> Result<bool, ExportError> {
@@ -367,9 +409,7 @@ impl<'a> Exporter<'a> {
             DelaySource::Force(label) => {
                 (run.catalog.records.names()[usize::from(label)].clone(), &mut script.forces)
             }
-            DelaySource::Sync(step) => {
-                (run.catalog.steps[usize::from(step)].name.to_owned(), &mut script.syncs)
-            }
+            DelaySource::Sync(step) => (run.catalog.sync_label(step).to_owned(), &mut script.syncs),
             DelaySource::Timer(_) => unreachable!("a timer is not a disk operation"),
         };
         let node_name = run.catalog.node(node).to_owned();
@@ -444,8 +484,11 @@ impl<'a> Exporter<'a> {
             Err(_) => return,
         };
         self.crashed.push((node, self.draft.faults.len(), self.now));
+        let id = format!("crash_{}", self.crashed.len());
+        let kept = KeptLine::of_image(&id, &self.kept_writes);
+        let mask = action.files.filter(|_| kept.is_empty()).map(|files| files.sectors);
         self.draft.faults.push(Fault {
-            id: format!("crash_{}", self.crashed.len()),
+            id,
             when: TriggerSpec::At(Time::ZERO + self.now),
             r#do: FaultSpec::Crash {
                 node: TargetNode::Node(name),
@@ -453,10 +496,11 @@ impl<'a> Exporter<'a> {
                 cut,
                 disk: crate::engine::faults::CrashMode::default(),
                 keeps: Some(action.kept),
-                sectors: action.files.map(|files| sector_indices(files.sectors)),
+                sectors: mask.map(sector_indices),
                 names: action.files.map(|files| files.names),
             },
         });
+        self.draft.keep_writes(&kept);
     }
 
     /// Scripts the protocol's random choices to match those of the action.

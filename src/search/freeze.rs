@@ -30,9 +30,11 @@ use crate::{
             },
         },
         network::LinkOrder,
-        sim::{runner::Catalog, setup::RunSetup},
+        sim::{UNNAMED_STEP, runner::Catalog, setup::RunSetup},
+        storage::images::KeptWrite,
     },
     scenario::{
+        crash_images::{CrashImages, KeptLine},
         custom_history::CustomHistory,
         model::{self, Event, Expect},
         script::{ChoiceLine, ClockLine, REPLY, REQUEST, ScriptSection, ScriptedDuration},
@@ -54,6 +56,7 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
         chaos.draw_rules(&mut rules, &Draws::new(run.seed));
     }
     let freezer = ScriptedScenarioBuilder { rules, run, defaults, catalog: &run.catalog };
+    let (faults, kept) = freezer.faults();
     let mut draft = Draft {
         story: Vec::new(),
         title: plan.title.clone(),
@@ -71,7 +74,7 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
         clients: field_source(plan, "clients"),
         operations: freezer.operations(),
         words: CustomHistory::of(run).written(),
-        faults: freezer.faults(),
+        faults,
         script: freezer.script(),
         ablate: step_names(setup.ablated, &run.catalog),
         checks: field_source(plan, "checks").unwrap_or_else(|| "[]".to_owned()),
@@ -80,6 +83,7 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
         quiet_tail: setup.heal_at.map(|at| setup.end.saturating_since(at)),
     };
     draft.set_version(plan.version());
+    draft.set_crash_images(&CrashImages { atomic_bytes: setup.script.crashes.atomic_bytes, kept });
     draft
 }
 
@@ -250,8 +254,8 @@ impl ScriptedScenarioBuilder<'_> {
         script
     }
 
-    /// Returns one scripted fault for each fault injected in the run.
-    fn faults(&self) -> Vec<Fault> {
+    /// Returns one scripted fault for each fault injected in the run, and the images of their crashes.
+    fn faults(&self) -> (Vec<Fault>, Vec<KeptLine>) {
         let surviving: Table<(u16, u64), SurvivingData> = self
             .run
             .decisions
@@ -269,7 +273,8 @@ impl ScriptedScenarioBuilder<'_> {
             _ => None,
         });
         let mut ids = FaultIds::of(&self.rules);
-        injections
+        let mut kept = Vec::new();
+        let faults = injections
             .filter_map(|(position, injection)| {
                 let rule = &self.rules[usize::from(injection.rule)];
                 let when = match rule.when {
@@ -279,6 +284,7 @@ impl ScriptedScenarioBuilder<'_> {
                     _ => self.injection_trigger(injection)?,
                 };
                 let id = ids.next(&rule.id);
+                kept.extend(KeptLine::of_image(&id, self.image_of(injection)));
                 let surviving = surviving.get(&(injection.rule, injection.strike)).copied();
                 let mut action = FaultSpec::from_injected(&injection.what, surviving, self.catalog);
                 if !matches!(when, TriggerSpec::At(_)) {
@@ -286,7 +292,15 @@ impl ScriptedScenarioBuilder<'_> {
                 }
                 Some(Fault { id, when, r#do: action })
             })
-            .collect()
+            .collect();
+        (faults, kept)
+    }
+
+    /// Returns the writes that have survived the crash of an injection.
+    fn image_of(&self, injection: &Injection) -> &[KeptWrite] {
+        let mut crashes = self.run.details().file_crashes.iter();
+        let crash = crashes.find(|crash| crash.injection == (injection.rule, injection.strike));
+        crash.map_or(&[], |crash| &crash.image)
     }
 
     fn injection_trigger(&self, injection: &Injection) -> Option<TriggerSpec> {
@@ -313,7 +327,7 @@ impl ScriptedScenarioBuilder<'_> {
                 let label = &self.catalog.records.names()[usize::from(request.label)];
                 (Event::Force(label.clone()), request)
             }
-            TraceKind::Sync => {
+            TraceKind::Sync if request.label != UNNAMED_STEP => {
                 let step = self.catalog.steps[usize::from(request.label)].name.to_owned();
                 let mut steps_reached = self.run.entries.iter().rev().filter(|entry| {
                     entry.event < request.event
@@ -514,7 +528,7 @@ pub(super) fn span_line(
         DelaySource::Force(label) => {
             (ScriptSection::Forces, catalog.records.names()[usize::from(label)].clone())
         }
-        DelaySource::Sync(step) => (ScriptSection::Syncs, catalog.step(step).to_owned()),
+        DelaySource::Sync(step) => (ScriptSection::Syncs, catalog.sync_label(step).to_owned()),
         DelaySource::Timer(label) => {
             (ScriptSection::Timers, catalog.timers.names()[usize::from(label)].clone())
         }

@@ -38,6 +38,7 @@ use crate::{
         sim::cancel::has_stopped,
     },
     scenario::{
+        crash_images::KeptLine,
         model::{self, Expect},
         plan::Plan,
         registry::Registry,
@@ -57,6 +58,7 @@ use std::fmt;
 
 mod baseline;
 mod faults;
+mod images;
 
 #[doc(hidden)]
 #[deprecated]
@@ -173,6 +175,7 @@ struct MatrixFault {
     column: EventId,
     faults: Vec<model::Fault>,
     messages: Vec<MessageLine>,
+    kept: Vec<KeptLine>,
 }
 
 /// A cell of the fault matrix: the result of one run with one injected fault.
@@ -266,6 +269,15 @@ pub fn matrix_with_estimate(
     params: &MatrixParams<'_>,
     announce: &mut dyn FnMut(u64),
 ) -> Result<Matrix, MatrixError> {
+    build_matrix(params, false, announce)
+}
+
+/// Like [`matrix_with_estimate`]. With `crashes_recovery`, the recovery of files is crashed too.
+pub(crate) fn build_matrix(
+    params: &MatrixParams<'_>,
+    crashes_recovery: bool,
+    announce: &mut dyn FnMut(u64),
+) -> Result<Matrix, MatrixError> {
     let mut baseline = None;
     let attempt = (params.catch)(&mut || {
         let MatrixParams { registry, plan, seed, operations, .. } = *params;
@@ -280,6 +292,8 @@ pub fn matrix_with_estimate(
         faults: FaultGenerator::new(&baseline, durations),
         baseline: &baseline,
         cells: Vec::new(),
+        crashes_recovery,
+        crash_points: Set::new(),
     };
     announce(builder.estimated_runs());
     builder.build(durations)
@@ -352,11 +366,24 @@ impl MatrixParams<'_> {
 }
 
 impl MatrixFault {
+    /// Returns the absence of a fault, from which the others are built.
+    fn none() -> Self {
+        Self {
+            id: "calm".to_owned(),
+            row: Row { kind: "calm", of: String::new() },
+            column: EventId(0),
+            faults: Vec::new(),
+            messages: Vec::new(),
+            kept: Vec::new(),
+        }
+    }
+
     /// Returns the fault-free scenario with this fault added.
     fn draft(&self, baseline: &Draft) -> Draft {
         let mut draft = baseline.clone();
         draft.faults.clone_from(&self.faults);
         draft.script.messages.clone_from(&self.messages);
+        draft.keep_writes(&self.kept);
         draft
     }
 
@@ -370,6 +397,9 @@ impl MatrixFault {
             let id = format!("{}_too", fault.id);
             both.faults.push(model::Fault { id, ..fault.clone() });
         }
+        for line in &other.kept {
+            both.kept.push(KeptLine { fault: format!("{}_too", line.fault), ..line.clone() });
+        }
         both
     }
 }
@@ -379,6 +409,9 @@ struct MatrixBuilder<'a> {
     baseline: &'a Baseline,
     faults: FaultGenerator<'a>,
     cells: Vec<Cell>,
+    crashes_recovery: bool,
+    /// The crash points whose images have cells, each as the node's last visible event before it.
+    crash_points: Set<Option<EventId>>,
 }
 
 impl MatrixBuilder<'_> {
@@ -393,7 +426,8 @@ impl MatrixBuilder<'_> {
         });
         let crashes = effects.count() + faults.handlers().len() + 2 * faults.forces().len();
         let others = faults.losses().len() + faults.delays().len() + faults.partitions().len();
-        (others + crashes * self.restart_modes().len()) as u64 + self.params.pairs
+        (others + crashes * self.restart_modes().len() + self.estimated_image_runs()) as u64
+            + self.params.pairs
     }
 
     fn build(mut self, durations: FaultDurations) -> Result<Matrix, MatrixError> {
@@ -403,6 +437,7 @@ impl MatrixBuilder<'_> {
         }
         self.add_handler_crashes()?;
         self.add_disk_crashes()?;
+        self.add_sync_crashes()?;
         for fault in self.faults.partitions() {
             self.add(fault)?;
         }
@@ -457,6 +492,7 @@ impl MatrixBuilder<'_> {
 
     /// Crashes each handler after 0, 1, 2, … effects, until it runs to completion.
     fn add_handler_crashes(&mut self) -> Result<(), MatrixError> {
+        let uses_files = self.uses_files();
         for &restart in self.restart_modes() {
             for handler in self.faults.handlers() {
                 for effects in 0.. {
@@ -470,7 +506,13 @@ impl MatrixBuilder<'_> {
                             self.faults.crash(&handler, effects, lost, restart);
                         self.add(MatrixFault { column: fault.column, ..with_unsynced_kept })?;
                     }
-                    if run.counters.nodes.cut_handlers == 0 {
+                    let disk = &run.counters.disk;
+                    let has_lost_files = disk.sectors_lost + disk.names_lost > 0;
+                    let is_end = run.counters.nodes.cut_handlers == 0;
+                    if uses_files && restart == RestartMode::Later && (has_lost_files || is_end) {
+                        self.add_images(&fault)?;
+                    }
+                    if is_end {
                         break;
                     }
                 }
@@ -524,12 +566,8 @@ impl MatrixBuilder<'_> {
 }
 
 fn baseline_cell(baseline: &Baseline) -> Cell {
-    let id = "calm".to_owned();
-    let row = Row { kind: "calm", of: String::new() };
-    let column = EventId(0);
-    let faults = Vec::new();
-    let messages = Vec::new();
-    let fault = MatrixFault { id: id.clone(), row: row.clone(), column, faults, messages };
+    let fault = MatrixFault::none();
+    let MatrixFault { id, row, column, .. } = fault.clone();
     let verdict = verdict(&baseline.run);
     let blocked = longest_in_doubt(&baseline.run);
     Cell { id, row, column, verdict, blocked, hash: baseline.run.hash, fault }

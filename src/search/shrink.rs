@@ -25,6 +25,7 @@
 mod anchors;
 mod bounds;
 mod cause;
+mod images;
 mod nodes;
 mod operations;
 mod passes;
@@ -35,6 +36,7 @@ pub(crate) use nodes::reduced_counts;
 
 use super::{block::PanicCatcher, freeze};
 use crate::{
+    checkers::CheckResult,
     engine::{
         events::operations::HistoryEntry, faults::script::ScriptMode, sim::cancel::has_stopped,
     },
@@ -110,7 +112,7 @@ pub fn shrink(
     }
     let frozen = Bounds::of(plan).freeze(&captured.run);
     load_frozen(context.registry, &frozen)?;
-    shrink_frozen(context, plan, &captured.run, frozen, target)
+    shrink_frozen(context, plan, &captured, frozen, target)
 }
 
 /// Shrinks a scenario that is already fully scripted.
@@ -124,7 +126,7 @@ pub fn shrink_draft(
 ) -> Result<ShrinkResult, ShrinkError> {
     let plan = load_frozen(context.registry, &frozen)?;
     let captured = CapturedRun::complete(&plan, SEED, context.catch);
-    shrink_frozen(context, &plan, &captured.run, frozen, target)
+    shrink_frozen(context, &plan, &captured, frozen, target)
 }
 
 /// The seed used to run every candidate scenario. Only service times depend on it.
@@ -139,7 +141,7 @@ fn load_frozen(registry: &Registry, frozen: &Draft) -> Result<Plan, ShrinkError>
 fn shrink_frozen(
     context: ShrinkContext<'_>,
     original: &Plan,
-    run: &Run,
+    CapturedRun { run, panic }: &CapturedRun,
     frozen: Draft,
     target: &Fingerprint,
 ) -> Result<ShrinkResult, ShrinkError> {
@@ -148,6 +150,7 @@ fn shrink_frozen(
     let mut shrinker = Shrinker {
         context,
         target,
+        panic_location: panic.as_deref().and_then(panic_location),
         bounds,
         mode: bounds.script_mode(context, run, &frozen),
         checks: CauseChecks::of(original, run, target, context.catch),
@@ -255,18 +258,40 @@ pub(super) fn run_for_fingerprints(
 /// Like `run_for_fingerprints`, with any runner of the plan and any seed.
 fn judge(
     plan: &Plan,
-    mut runner: Runner<'_>,
+    runner: Runner<'_>,
     seed: Seed,
     catch: &PanicCatcher,
     events_max: u64,
 ) -> (Vec<Fingerprint>, u64) {
-    let mut judgements = Vec::new();
+    let (ending, events) = run_to_end(runner, seed, catch, events_max);
+    (fingerprints_of(plan, &ending), events)
+}
+
+/// The results of a run's checks, or the message of its panic.
+type Ending = Result<Vec<CheckResult>, String>;
+
+fn run_to_end(
+    mut runner: Runner<'_>,
+    seed: Seed,
+    catch: &PanicCatcher,
+    events_max: u64,
+) -> (Ending, u64) {
+    let mut results = Vec::new();
     runner.set_event_limit(events_max);
-    let found = match catch(&mut || judgements = runner.judge(seed).1) {
-        Ok(()) => judgements.iter().filter_map(|one| Fingerprint::of(one, &plan.catalog)).collect(),
-        Err(panic) => vec![Fingerprint::of_panic(&panic, &plan.catalog)],
-    };
-    (found, runner.simulation().counters().events)
+    let ending = catch(&mut || results = runner.judge(seed).1);
+    (ending.map(|()| results), runner.simulation().counters().events)
+}
+
+fn fingerprints_of(plan: &Plan, ending: &Ending) -> Vec<Fingerprint> {
+    match ending {
+        Ok(results) => results.iter().filter_map(|it| Fingerprint::of(it, &plan.catalog)).collect(),
+        Err(panic) => vec![Fingerprint::of_panic(panic, &plan.catalog)],
+    }
+}
+
+/// Returns the file, line and column of a Rust panic.
+fn panic_location(panic: &str) -> Option<&str> {
+    panic.strip_prefix("panicked at ")?.lines().next()
 }
 
 /// Returns the event limit for variants of a run that had `events` events.
@@ -277,6 +302,8 @@ pub(super) fn event_limit(events: u64) -> u64 {
 struct Shrinker<'a> {
     context: ShrinkContext<'a>,
     target: &'a Fingerprint,
+    /// Where the original run has panicked. Unrelated calls of `unwrap` share a fingerprint.
+    panic_location: Option<&'a str>,
     bounds: Bounds<'a>,
     /// How the scripts of candidates are interpreted.
     mode: ScriptMode,
@@ -345,9 +372,13 @@ impl Shrinker<'_> {
     /// Whether a plan fails within the event limit. Without the limit, a candidate could make a
     /// protocol retry every millisecond for days.
     fn fails_within_limit(&mut self, plan: &Plan) -> bool {
-        let (found, events) =
-            run_for_fingerprints(plan, self.context.catch, self.events_max.unwrap_or(u64::MAX));
-        found.contains(self.target) && events < *self.events_max.get_or_insert(event_limit(events))
+        let events_max = self.events_max.unwrap_or(u64::MAX);
+        let (ending, events) = run_to_end(plan.runner(), SEED, self.context.catch, events_max);
+        let is_elsewhere =
+            ending.as_ref().is_err_and(|panic| panic_location(panic) != self.panic_location);
+        !is_elsewhere
+            && fingerprints_of(plan, &ending).contains(self.target)
+            && events < *self.events_max.get_or_insert(event_limit(events))
     }
 
     /// Keeps `candidate` as the best scenario so far if it still fails for the same reason.

@@ -10,7 +10,8 @@
 //! two stops form one step. An initial pass finds all stops. After that, a seek costs at most one
 //! snapshot interval. Snapshots avoid the need for an undo log in the simulation.
 //!
-//! Limits: at most 64 snapshots are kept, so longer runs have longer intervals.
+//! Limits: at most 64 snapshots are kept, so longer runs have longer intervals. A run with a disk
+//! handle has none, and goes back by starting again.
 
 use crate::{engine::sim::runner::Simulation, search::prelude::*};
 
@@ -23,7 +24,9 @@ pub struct Stepper {
     /// The index of the current position in the run.
     place: usize,
     stops: Vec<EventId>,
+    /// Empty if a node has a disk handle, whose storage engine may not be copied.
     snapshots: Vec<(usize, Box<dyn Simulation>)>,
+    seed: Seed,
 }
 
 impl Stepper {
@@ -46,7 +49,7 @@ impl Stepper {
             }
             stops.push(latest);
             let position = stops.len() - 1;
-            if position.is_multiple_of(stride) {
+            if position.is_multiple_of(stride) && !world.has_disk_handle() {
                 snapshots.push((position, world.fork()));
             }
             if snapshots.len() > SNAPSHOTS_MAX {
@@ -54,7 +57,10 @@ impl Stepper {
                 snapshots.retain(|(position, _)| position.is_multiple_of(stride));
             }
         }
-        let mut stepper = Self { world, place: stops.len(), stops, snapshots };
+        if world.has_disk_handle() {
+            snapshots.clear();
+        }
+        let mut stepper = Self { world, place: stops.len(), stops, snapshots, seed };
         stepper.go(0);
         stepper
     }
@@ -92,13 +98,16 @@ impl Stepper {
     /// Moves the cursor to a position, clamping the index to the last one.
     pub fn go(&mut self, position: usize) {
         let position = position.min(self.stops.len() - 1);
-        let nearest =
-            self.snapshots.partition_point(|(snapshot_position, _)| *snapshot_position <= position)
-                - 1;
-        let (snapshot_position, snapshot) = &self.snapshots[nearest];
-        if position < self.place || self.place < *snapshot_position {
-            self.world = snapshot.fork();
-            self.place = *snapshot_position;
+        match self.snapshots.iter().rfind(|(place, _)| *place <= position) {
+            Some((place, snapshot)) if position < self.place || self.place < *place => {
+                self.world = snapshot.fork();
+                self.place = *place;
+            }
+            None if position < self.place => {
+                self.world.reset(self.seed, Recording::HashOnly);
+                self.place = 0;
+            }
+            _ => {}
         }
         while self.place < position {
             assert!(self.world.step(), "a replay reaches every recorded stop");

@@ -184,7 +184,9 @@ fn describe_shared_fact(catalog: &Catalog, fact: Fact) -> String {
         Fact::Synced(lsn) => format!("synced its log up to position {lsn}"),
         Fact::Applied(lsn) => format!("applied the change at position {lsn}"),
         Fact::Recovered(lsn) => format!("began serving with its log up to position {lsn}"),
-        Fact::Refuses(lsn) => format!("refused to serve: its log is corrupt at position {lsn}"),
+        Fact::Refuses(lsn) => {
+            format!("refused to serve: it cannot recover position {lsn} of its log")
+        }
         Fact::Planned { saga, step: index, .. } => {
             format!("planned {} of saga {saga}", step(index))
         }

@@ -15,9 +15,9 @@ const CUT_SHORT: &str = "the crash cut this handler short";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 enum Panic {
-    InHandler,
-    InInvariant,
-    InCluster,
+    Handler,
+    Invariant,
+    Cluster,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -62,7 +62,7 @@ impl Protocol for Broadcast {
     }
 
     fn on_message(&mut self, _: NodeId, _: Decide, ctx: &mut Ctx<'_, Self>) {
-        assert!(ctx.config().panic != Some(Panic::InHandler), "planted");
+        assert!(ctx.config().panic != Some(Panic::Handler), "planted");
         self.has_decided = true;
     }
 
@@ -74,9 +74,9 @@ impl Protocol for Broadcast {
             Invariant::always("fragile", |cluster: &Cluster<'_, Self>| {
                 let has_decided = cluster.nodes().any(|node| node.has_decided);
                 match cluster.config().panic.filter(|_| has_decided) {
-                    Some(Panic::InInvariant) => panic!("planted"),
-                    Some(Panic::InCluster) => cluster.node(NodeId(9)).is_some(),
-                    Some(Panic::InHandler) | None => true,
+                    Some(Panic::Invariant) => panic!("planted"),
+                    Some(Panic::Cluster) => cluster.node(NodeId(9)).is_some(),
+                    Some(Panic::Handler) | None => true,
                 }
             }),
         ]
@@ -120,7 +120,7 @@ fn a_story_does_not_say_so_of_a_handler_that_ended_before_the_crash() {
 
 #[test]
 fn a_panic_in_an_invariant_names_the_invariant() {
-    for panic in ["InInvariant", "InCluster"] {
+    for panic in ["Invariant", "Cluster"] {
         let fields = format!("protocol: Broadcast(panic: {panic})");
         for command in ["run", "explore"] {
             let printed = failure(panic, &fields, command);
@@ -133,7 +133,7 @@ fn a_panic_in_an_invariant_names_the_invariant() {
 
 #[test]
 fn a_panic_in_a_handler_names_no_invariant() {
-    let printed = failure("handler", "protocol: Broadcast(panic: InHandler)", "run");
+    let printed = failure("handler", "protocol: Broadcast(panic: Handler)", "run");
     assert_contains(&printed, &["Broadcast panicked in `n"]);
     assert!(!printed.contains("fragile"), "{printed}");
 }

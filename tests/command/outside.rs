@@ -1,4 +1,4 @@
-//! Programs that extend the library: the starter, four small protocols, and the box office.
+//! Programs that extend the library: the starter, four small protocols, storage code, and the box office.
 //!
 //! ```text
 //!   tests/outside/ ──example of this crate──▶ box_office
@@ -13,6 +13,7 @@
 mod example;
 mod protocols;
 mod starter;
+mod storage;
 
 use crate::repository::read_file;
 use example::{Example, Output, copy_of, folder};

@@ -116,8 +116,11 @@ fn every_scenario_in_a_document_can_be_loaded() {
     let mut wrong = Vec::new();
     for path in documents() {
         for block in ron_blocks(&path).into_iter().filter(|block| is_scenario(&block.text)) {
-            // Only the starter's program knows this protocol, and its test runs this scenario.
-            if !block.text.contains("protocol: Election()") {
+            // Only the examples' own programs know these protocols, and their tests run the scenarios.
+            if !["protocol: Election()", "protocol: Redb()"]
+                .iter()
+                .any(|it| block.text.contains(it))
+            {
                 wrong.extend(load_errors(&path, &block));
             }
         }
@@ -363,6 +366,17 @@ fn the_raft_example_in_the_book_matches_the_compiled_source() {
     for method in methods {
         assert!(words(&built).contains(&words(method)), "tests/raft lacks\n{method}");
     }
+}
+
+#[test]
+fn the_redb_example_in_the_book_matches_the_compiled_source() {
+    let chapter = page("book/src/storage_engines.md");
+    let block = |language: &str, nth: usize| {
+        chapter.split(&format!("```{language}\n")).nth(nth).unwrap().split("```").next().unwrap()
+    };
+    let glue = page("tests/redb/src/glue.rs");
+    assert!(glue.contains(block("rust", 1)) && glue.contains(block("rust", 2)));
+    assert!(page("tests/redb/scenarios/swarm.ron").contains(block("ron", 1)));
 }
 
 #[test]

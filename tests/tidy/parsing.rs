@@ -45,6 +45,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("playground/edit", "", "edits a scenario's text"),
     ("playground/run", "summary", "reads a scenario's comment"),
     ("report/charts/frame", "", "quotes CSV"),
+    ("report/panic", "with_short_location", "a panic has only its message"),
     ("report/panic", "without_traceback", "a panic has only its message"),
     ("report/screen", "explanation", "a user's checker has only its note"),
     ("scenario/custom_history", "expand_citations", "its released signature has no finding"),

@@ -11,7 +11,7 @@ use crate::source::Source;
 use std::{fs, path::Path, sync::LazyLock};
 
 /// Generated files, which are not checked.
-const GENERATED: [&str; 7] = [
+const GENERATED: [&str; 9] = [
     ".git",
     "book/book",
     "reports",
@@ -19,6 +19,8 @@ const GENERATED: [&str; 7] = [
     "tests/paxos/target",
     "tests/raft/reports",
     "tests/raft/target",
+    "tests/redb/reports",
+    "tests/redb/target",
 ];
 
 /// Returns every Rust file under `src`.
@@ -114,4 +116,9 @@ fn files_below(folder: &str) -> Vec<String> {
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Returns the protocols that a scenario can name. `key_value` gets its name from a user's engine.
+pub(crate) fn named_protocols() -> Vec<String> {
+    registered("src/protocols").into_iter().filter(|name| name != "key_value").collect()
 }

@@ -15,14 +15,14 @@
 use crate::{
     assert_no_violations,
     source::Source,
-    tree::{checks, read, registered, src},
+    tree::{checks, named_protocols, read, registered, src},
 };
 
 const PAGE: &str = "book/src/hacking.md";
 
 #[test]
 fn every_protocol_follows_the_checklist_in_the_hacking_guide() {
-    let mut names = registered("src/protocols");
+    let mut names = named_protocols();
     names.retain(|name| name != "relay"); // A toy for the first exercise, without a chapter.
     names.retain(|name| name != "process"); // It runs the user's pattern.
     assert_checklist_followed("A pattern", &names);

@@ -134,6 +134,11 @@ impl Instance {
         }
     }
 
+    /// Lets the next input continue the last one, so that it is no further event at this instant.
+    pub(crate) fn continue_event(&mut self) {
+        self.instant.1 = self.instant.1.saturating_sub(1);
+    }
+
     fn send(
         &mut self,
         call: &Call<'_>,

@@ -197,8 +197,11 @@ impl Checker for Recovery {
         results.collect()
     }
 
-    fn premises(&self, _: &str) -> &'static [Premise] {
-        &[Premise::Restart]
+    fn premises(&self, property: &str) -> &'static [Premise] {
+        match property {
+            IDEMPOTENT => &[Premise::Restart, Premise::SecondRestart],
+            _ => &[Premise::Restart],
+        }
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
@@ -345,7 +348,7 @@ impl Recovery {
                 self.refused.of(node).get_or_insert(*signal);
                 if lsn > synced {
                     let message = format!(
-                        "{name} refused to serve at {} because LSN {lsn} is corrupt, but it had \
+                        "{name} refused to serve at {} because it lacks LSN {lsn}, but it had \
                          synced only up to LSN {synced}, so it should have truncated the torn \
                          write",
                         signal.at

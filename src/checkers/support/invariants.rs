@@ -53,6 +53,7 @@ pub(crate) fn property(invariant: &InvariantInfo) -> PropertyInfo {
         ),
         InvariantKind::Sometimes => ("the invariant is true at some point of some run", REACHED),
     };
+    let demands = invariant.meaning.unwrap_or(demands);
     PropertyInfo { name: invariant.name, demands, exercised_by, source: "the protocol's code" }
 }
 

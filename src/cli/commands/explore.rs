@@ -42,7 +42,10 @@ use crate::{
         script::{DeliverySpec, MessageLine},
         write::Draft,
     },
-    search::export::{ExportError, export},
+    search::{
+        export::{ExportError, export},
+        fingerprint::PANIC,
+    },
 };
 use clap::ValueEnum;
 use deepening::Round;
@@ -399,7 +402,7 @@ fn write_counterexample(
         }
     };
     let name = shell_path(output);
-    let property = draft.expect.violations().first().copied().unwrap_or_default();
+    let property = draft.expect.violations().first().copied().unwrap_or(PANIC);
     if let Err(error) =
         environment.write_scenario(output, &regression::scenario_text(&draft, property))
     {

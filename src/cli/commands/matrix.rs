@@ -15,7 +15,7 @@
 use crate::{
     base::{
         order::Order as _,
-        table::Table,
+        table::{Set, Table},
         text::{diagnostic::suggest, plural::plural, sanitize::sanitize},
     },
     cli::{
@@ -67,6 +67,10 @@ pub(crate) struct Arguments {
     #[arg(long)]
     forever: bool,
 
+    /// Also crash each recovery that writes to files, with each image of that second crash.
+    #[arg(long)]
+    recovery: bool,
+
     /// Also run this many randomly chosen pairs of faults.
     #[arg(long, value_name = "N", default_value = "0",
           value_parser = crate::cli::support::shell::count_within::<u64>(0..=1_000_000))]
@@ -114,7 +118,7 @@ pub(crate) fn matrix(environment: &Environment<'_>, arguments: &Arguments) -> Co
         pairs: arguments.pairs,
         catch: &panics.catcher(),
     };
-    let matrix = matrix::matrix_with_estimate(&order, &mut |runs| {
+    let matrix = matrix::build_matrix(&order, arguments.recovery, &mut |runs| {
         if environment.format == Format::Human && arguments.cell.is_none() {
             environment.eprint(&format!("the matrix needs about {runs} runs\n"));
         }
@@ -392,15 +396,18 @@ impl MatrixReporter<'_> {
             (CellGrade::Unknown, "unknown"),
             (CellGrade::Allowed, "allowed"),
         ] {
-            let cells = self.cells_with(grade);
-            let limit = if grade == CellGrade::Broken { usize::MAX } else { LISTED_MAX };
-            let width = cells.iter().take(limit).map(|cell| cell.id.len()).max().unwrap_or(0);
-            for (index, cell) in cells.iter().take(limit).enumerate() {
+            let all = self.cells_with(grade);
+            let mut cells = without_further_images(&all);
+            if grade != CellGrade::Broken {
+                cells.truncate(LISTED_MAX);
+            }
+            let width = cells.iter().map(|cell| cell.id.len()).max().unwrap_or(0);
+            for (index, cell) in cells.iter().enumerate() {
                 let title = if index == 0 { title } else { "" };
                 _ = writeln!(text, "{title:<8}  {:<width$}  {}", cell.id, format_verdict(cell));
             }
-            if cells.len() > limit {
-                let more = cells.len() - limit;
+            if cells.len() < all.len() {
+                let more = all.len() - cells.len();
                 _ = writeln!(text, "          and {more} more: `--format jsonl` lists all");
             }
         }
@@ -415,13 +422,17 @@ impl MatrixReporter<'_> {
 
     /// Returns the command that exports the scenario of `cell`.
     fn command(&self, cell: &Cell) -> String {
-        let Arguments { path, operations, seed, forever, pairs, sets, .. } = self.arguments;
+        let Arguments { path, operations, seed, forever, recovery, pairs, sets, .. } =
+            self.arguments;
         let mut command = format!("splitbrain matrix {}", shell_path(path));
         if *operations != 2 {
             _ = write!(command, " -k {operations}");
         }
         if *seed != 1 {
             _ = write!(command, " --seed {seed}");
+        }
+        if *recovery {
+            command += " --recovery";
         }
         if *forever {
             command += " --forever";
@@ -530,6 +541,16 @@ fn is_violated(cell: &Cell, property: &str) -> bool {
 }
 
 /// Formats the verdict of a cell.
+/// Keeps one cell for the images of a crash that have the same verdict.
+fn without_further_images<'a>(cells: &[&'a Cell]) -> Vec<&'a Cell> {
+    let mut seen = Set::new();
+    let is_new = |cell: &&Cell| {
+        !cell.is_image()
+            || seen.insert((cell.row.kind, cell.row.of.clone(), cell.column, format_verdict(cell)))
+    };
+    cells.iter().copied().filter(is_new).collect()
+}
+
 fn format_verdict(cell: &Cell) -> String {
     let text = match &cell.verdict {
         CellVerdict::Violated(properties) => properties.join(", "),

@@ -11,6 +11,7 @@
 //! This file is long because it reports both complete and interrupted runs in every output format.
 
 mod export;
+mod files;
 mod hints;
 mod screen;
 mod simulate;
@@ -484,7 +485,7 @@ impl ScenarioRunner<'_> {
             .arguments
             .export
             .iter()
-            .map(|export| export.render(run, &self.file.plan))
+            .filter_map(|export| export.render(run, &self.file.plan))
             .collect();
         let mut page_elsewhere = None;
         if let Some(requested) = &self.arguments.report {
@@ -505,11 +506,15 @@ impl ScenarioRunner<'_> {
                 path.as_deref().unwrap_or("the report".as_ref()),
             );
         }
-        if !files.is_empty() {
+        let exports_disks = self.arguments.export.contains(&ExportFormat::Files);
+        if !files.is_empty() || exports_disks {
             let scenario = canonical_path(&self.file.path);
             let identity = RunIdentity { scenario: &scenario, seed: run.seed, hash: run.hash };
             let mut folder = ReportFolder::open(&self.arguments.out, identity, self.all_paths)?;
             written = folder.write(&files)?;
+            if exports_disks {
+                written.extend(files::export(run, &self.file.plan, folder.path())?);
+            }
         }
         if let Some((path, page)) = page_elsewhere {
             written.push(write_page(path, &page)?);

@@ -31,7 +31,7 @@ use crate::{
     },
     scenario::registry::Registry,
     search::{
-        fingerprint::Fingerprint,
+        fingerprint::{Fingerprint, PANIC},
         shrink::{CapturedRun, ShrinkContext, ShrinkResult},
         summary::program_flags,
     },
@@ -235,7 +235,7 @@ fn format_result(
         Err(text) => return lines + &format!("\n{text}"),
     };
     lines += &format!("written   {}\n", path.display());
-    lines += match arguments.guard {
+    lines += match arguments.guard || selected.fingerprint.property == PANIC {
         true => "guard     the file fails until the bug is fixed, and again if the bug returns\n",
         false => {
             "guard     none: the file expects the violation; add --guard to write a regression test\n"

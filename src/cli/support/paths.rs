@@ -111,6 +111,10 @@ impl ReportFolder {
         Ok(folder)
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Removes the listed files unless they belong to this run.
     fn remove_stale_files(&mut self) -> Result<(), String> {
         let manifest = file_io::read_if_exists(&self.path.join(MANIFEST))?;

@@ -23,6 +23,7 @@
 //!
 //! This file is long because it holds the handler API in one place.
 
+pub(crate) mod disk_session;
 mod ending;
 mod schedule;
 
@@ -48,7 +49,7 @@ use crate::{
         },
         storage::{
             device::{FileEffect, SyncTarget},
-            disk::{Disk, FileName},
+            disk::FileName,
         },
     },
 };
@@ -90,6 +91,8 @@ pub struct Ctx<'a, P: Protocol> {
     deferred_count: u32,
     force: Option<AwaitedJob>,
     wait_scope: WaitScope,
+    /// Whether the node's disk is lent to the session of its handles.
+    has_session: bool,
 }
 
 /// The disk job, usually an fsync, that a handler's later effects wait for.
@@ -123,6 +126,7 @@ impl<'a, P: Protocol> Ctx<'a, P> {
             deferred_count: 0,
             force: None,
             wait_scope: WaitScope::Handler,
+            has_session: false,
         }
     }
 
@@ -681,18 +685,14 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         &mut self.core.payloads
     }
 
-    pub(crate) fn disk(&mut self) -> &Disk {
-        self.core.storage(self.me).disk()
-    }
-
     /// Returns whether the next non-blocking effect is performed immediately.
     pub(super) fn begin_nonblocking_effect(&mut self) -> bool {
         self.begin_effect()
     }
 
-    /// Returns whether a log or file write is deferred.
+    /// Returns whether a log or file write is deferred, and no session previews it.
     pub(super) fn has_deferred_writes(&mut self) -> bool {
-        self.core.runtime(self.me).deferred_writes > 0
+        self.core.runtime(self.me).deferred_writes > 0 && !self.has_session
     }
 
     /// Performs or defers a file operation, ordered like a log write that needs no fsync.
@@ -701,7 +701,11 @@ impl<'a, P: Protocol> Ctx<'a, P> {
             let flow = self.core.apply_file_effect(self.me, effect());
             self.proceed(flow);
         } else {
-            self.defer(Effect::File(Box::new(effect())));
+            let effect = effect();
+            if self.has_session {
+                disk_session::current(|session| session.show(&effect));
+            }
+            self.defer(Effect::File(Box::new(effect)));
         }
     }
 
@@ -743,6 +747,14 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     /// Defers an effect, or discards it if the handler has crashed.
     #[inline]
     pub(super) fn defer(&mut self, effect: Effect) {
+        if self.has_session {
+            self.defer_calls();
+        }
+        self.push_deferred(effect);
+    }
+
+    #[inline]
+    fn push_deferred(&mut self, effect: Effect) {
         if self.mode == EffectMode::Crashed {
             return self.core.discard_effect(effect);
         }

@@ -41,6 +41,8 @@ pub struct Declarations {
     pub(crate) terms: &'static str,
     /// Puts the protocol's custom values into words.
     pub(crate) describe: Option<Describer>,
+    /// Names the protocol's writes to files, for stories.
+    pub(crate) name_write: Option<crate::engine::storage::outcome::WriteNamer>,
     /// The names of saga steps in those events, by index.
     pub(crate) saga_steps: Vec<String>,
     /// Steps that follow those of `Protocol::Step`. Those at the end that guard no property only mark

@@ -17,7 +17,7 @@
 //!
 //! If a sync fails, [`Protocol::on_failed_sync`] decides how the node reacts.
 //!
-//! Limits: a handler cannot read data that it wrote after a blocking sync.
+//! Limits: a handler cannot read data that it wrote after a blocking sync. With [`Ctx::disk`] it can.
 
 use super::context::Ctx;
 use crate::{
@@ -28,7 +28,7 @@ use crate::{
         sim::deferred_effect::WaitScope,
         storage::{
             device::{FileEffect, SyncTarget},
-            disk::{FileName, SECTOR_BYTES},
+            disk::{Disk, FileName, SECTOR_BYTES},
         },
     },
 };
@@ -48,12 +48,12 @@ pub enum SyncFailureAction {
 impl<P: Protocol> Ctx<'_, P> {
     /// Returns the names of all files, sorted.
     pub fn file_names(&mut self) -> Vec<FileName> {
-        self.disk().names().collect()
+        self.with_disk(|disk| disk.names().collect())
     }
 
     /// Returns a file's length in bytes, or `None` if it does not exist.
     pub fn file_length(&mut self, name: FileName) -> Option<u32> {
-        self.disk().length(name)
+        self.with_disk(|disk| disk.length(name))
     }
 
     /// Returns whether files can grow. A write that needs space on a full disk crashes the node
@@ -71,8 +71,8 @@ impl<P: Protocol> Ctx<'_, P> {
     #[track_caller]
     pub fn read_file(&mut self, name: FileName, range: Range<u32>) -> Vec<u8> {
         assert!(!self.has_deferred_writes(), "cannot read a file while a write is deferred");
-        let Some(file) = self.disk().find(name) else { return Vec::new() };
-        let bytes = self.disk().read(file, range.clone()).to_vec();
+        let read = |disk: &Disk| Some(disk.read(disk.find(name)?, range.clone()).to_vec());
+        let Some(bytes) = self.with_disk(read) else { return Vec::new() };
         let first = range.start / SECTOR_BYTES as u32;
         let end = (range.start as usize + bytes.len()).div_ceil(SECTOR_BYTES) as u32;
         self.wait_for_read(name, first, end.saturating_sub(first));
@@ -80,7 +80,7 @@ impl<P: Protocol> Ctx<'_, P> {
     }
 
     /// Writes bytes at an offset, creating the file if needed. They are visible immediately, but
-    /// until a sync covers them a crash keeps an arbitrary subset of their sectors.
+    /// until a sync covers them a crash keeps any subset of their sectors.
     pub fn write_file(&mut self, name: FileName, offset: u32, bytes: impl Into<Vec<u8>>) {
         self.apply_file_effect(|| FileEffect::Write(name, offset, List::from(bytes.into())));
     }
@@ -126,8 +126,8 @@ impl<P: Protocol> Ctx<'_, P> {
         if self.core().runtime(me).last_crash_mode != CrashMode::KeepCache {
             return;
         }
-        let dirty: Vec<FileName> = self.disk().dirty_files().collect();
-        let (_, directory_changes) = self.disk().unsynced();
+        let dirty: Vec<FileName> = self.with_disk(|disk| disk.dirty_files().collect());
+        let (_, directory_changes) = self.with_disk(Disk::unsynced);
         dirty.into_iter().for_each(|name| self.sync_file(content, name));
         if directory_changes > 0 {
             self.sync_directory(directory);

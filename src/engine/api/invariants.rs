@@ -106,7 +106,8 @@ impl<P: Protocol> Invariant<P> {
         M: Clone + Serialize + Send + Sync + 'static,
         R: InvariantResult,
     {
-        let info = InvariantInfo { name, kind: InvariantKind::Always, has_memory: true };
+        let info =
+            InvariantInfo { name, kind: InvariantKind::Always, has_memory: true, meaning: None };
         Self::new(info, Box::new(WithMemory { memory: initial, check }))
     }
 
@@ -128,12 +129,20 @@ impl<P: Protocol> Invariant<P> {
         Self::stateless(name, InvariantKind::Sometimes, check)
     }
 
+    pub(crate) fn meaning(mut self, text: &'static str) -> Self {
+        self.info.meaning = Some(text);
+        self
+    }
+
     fn stateless<R: InvariantResult>(
         name: &'static str,
         kind: InvariantKind,
         check: fn(&Cluster<'_, P>) -> R,
     ) -> Self {
-        Self::new(InvariantInfo { name, kind, has_memory: false }, Box::new(Stateless(check)))
+        Self::new(
+            InvariantInfo { name, kind, has_memory: false, meaning: None },
+            Box::new(Stateless(check)),
+        )
     }
 
     fn new(info: InvariantInfo, condition: Box<dyn Condition<P>>) -> Self {

@@ -10,9 +10,18 @@
 //! Stepping backwards and the model checker therefore need no special case. Equal digests imply
 //! equal values, which keeps exploration sound. Equal values with different histories do not merge.
 //!
+//! The history includes the results of the calls to a disk handle. A replay gets those results again,
+//! and has no effects.
+//!
 //! Limits: the history grows until the node crashes or the run ends.
 
-use crate::base::digest::{StableHasher, digest_after};
+use crate::{
+    base::digest::{StableHasher, digest_after},
+    engine::storage::{
+        session,
+        tape::{self, Tape},
+    },
+};
 use serde::{Serialize, Serializer};
 use std::{
     any::TypeId,
@@ -51,7 +60,11 @@ pub struct Replayable<T> {
     /// Empty until the first use.
     value: OnceCell<T>,
     create: Rc<dyn Fn() -> T>,
+    /// The disk calls of `create`.
+    first_tape: Option<Rc<Tape>>,
     latest: Option<Rc<Update<T>>>,
+    /// Whether this stands in for the original of a node that has a disk handle, as in the model checker.
+    is_successor: bool,
     /// Covers the type and the input of every function in the history, in order.
     digest: StableHasher,
     describe: Option<fn(&T) -> String>,
@@ -60,30 +73,42 @@ pub struct Replayable<T> {
 /// A link in the history.
 struct Update<T> {
     apply: Box<dyn Fn(&mut T)>,
+    tape: Option<Rc<Tape>>,
     previous: Option<Rc<Self>>,
 }
 
 impl<T> Replayable<T> {
-    /// Wraps the value `create(&input)`, which is created on first use. `create` must be
-    /// deterministic and capture nothing.
+    /// Wraps the value `create(&input)`, which is created on first use, or at once if the node has a
+    /// disk handle. `create` must be deterministic and capture nothing.
     pub fn new<I, F>(input: I, create: F) -> Self
     where
         I: Serialize + 'static,
         F: Fn(&I) -> T + 'static,
     {
-        Self {
+        let mut wrapped = Self {
             value: OnceCell::new(),
             digest: digest_call::<F>(StableHasher::NEW, &input),
             create: Rc::new(move || create(&input)),
+            first_tape: None,
             latest: None,
+            is_successor: false,
             describe: None,
+        };
+        // Its calls are effects of this handler, so they cannot wait for the first use.
+        if session::is_active() {
+            let (value, tape) = tape::record(|| (wrapped.create)());
+            wrapped.value = OnceCell::from(value);
+            wrapped.digest = digest_tape(wrapped.digest, tape.as_deref());
+            wrapped.first_tape = tape;
         }
+        wrapped
     }
 
     /// Sets the text that `replay` and reports show for the value.
     #[must_use]
-    pub fn described_by(self, describe: fn(&T) -> String) -> Self {
-        Self { describe: Some(describe), ..self }
+    pub fn described_by(mut self, describe: fn(&T) -> String) -> Self {
+        self.describe = Some(describe);
+        self
     }
 
     /// Calls `change(&mut value, &input)` and records the call. `change` must be deterministic and
@@ -95,20 +120,35 @@ impl<T> Replayable<T> {
     {
         self.value.get_or_init(|| self.replay());
         let value = self.value.get_mut().expect("the value was just created");
-        let result = change(value, &input);
-        self.digest = digest_call::<F>(self.digest, &input);
+        let (result, tape) = tape::record(|| change(value, &input));
+        self.digest = digest_tape(digest_call::<F>(self.digest, &input), tape.as_deref());
         let apply = Box::new(move |value: &mut T| drop(change(value, &input)));
-        self.latest = Some(Rc::new(Update { apply, previous: self.latest.take() }));
+        self.latest = Some(Rc::new(Update { apply, tape, previous: self.latest.take() }));
         result
     }
 
     fn replay(&self) -> T {
         let history = std::iter::successors(self.latest.as_deref(), |one| one.previous.as_deref());
         let history: Vec<_> = history.collect();
-        let mut value = (self.create)();
-        history.iter().rev().for_each(|update| (update.apply)(&mut value));
+        let mut value = tape::replay(self.first_tape.as_ref(), || (self.create)());
+        for update in history.iter().rev() {
+            tape::replay(update.tape.as_ref(), || (update.apply)(&mut value));
+        }
         value
     }
+}
+
+/// A handler that drops a storage engine closes it, so its destructor must also run in a copy.
+impl<T> Drop for Replayable<T> {
+    fn drop(&mut self) {
+        if self.is_successor && session::is_active() && !std::thread::panicking() {
+            self.value.get_or_init(|| self.replay());
+        }
+    }
+}
+
+fn digest_tape(before: StableHasher, tape: Option<&Tape>) -> StableHasher {
+    tape.map_or(before, |tape| digest_after(before, tape).fold)
 }
 
 /// Extends a digest by a call. A function that captures nothing is identified by its type.
@@ -135,9 +175,16 @@ impl<T> Deref for Replayable<T> {
 /// Takes constant time. The first use of the clone replays the history.
 impl<T> Clone for Replayable<T> {
     fn clone(&self) -> Self {
-        let create = self.create.clone();
-        let latest = self.latest.clone();
-        Self { value: OnceCell::new(), create, latest, ..*self }
+        let has_calls =
+            self.first_tape.is_some() || self.latest.as_ref().is_some_and(|it| it.tape.is_some());
+        Self {
+            value: OnceCell::new(),
+            create: self.create.clone(),
+            first_tape: self.first_tape.clone(),
+            latest: self.latest.clone(),
+            is_successor: (self.is_successor || has_calls) && !session::is_active(),
+            ..*self
+        }
     }
 }
 

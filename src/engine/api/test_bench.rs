@@ -22,6 +22,7 @@ use crate::engine::{
         payloads::{PayloadStore, SlotPolicy},
         runner::{ConfiguredProtocol, TypedProtocol},
     },
+    storage::calls::HandleEffect,
 };
 use std::sync::Arc;
 
@@ -145,10 +146,18 @@ impl<P: Protocol> Bench<P> {
     ) -> Vec<EffectOf<P>> {
         let node = self.node(node);
         let mut ctx = Ctx::for_bench(node, &self.config, &mut self.core);
+        ctx.run_prologue(0);
         handler(&mut self.states[usize::from(node.0)], &mut ctx);
+        ctx.end_session();
+        let stamp = self.core.stamp();
         let runtime = self.core.runtime(node);
         runtime.deferred_writes = 0;
         let effects = std::mem::take(&mut runtime.deferred);
+        // The node's open files must still exist in its next handler.
+        let disk = runtime.storage.disk_mut();
+        if disk.has_handle {
+            effects.iter().filter_map(Effect::file_change).for_each(|it| disk.apply(it, stamp));
+        }
         let single = |effect| match effect {
             Effect::EmitFacts(batch) => batch.1.iter().copied().map(Effect::EmitFact).collect(),
             other => vec![other],
@@ -166,7 +175,9 @@ impl<P: Protocol> Bench<P> {
             Effect::Force(step, record, _) => {
                 BenchEffect::Force(name(step), records.take(record.0))
             }
-            Effect::Write(record) => BenchEffect::Write(records.take(record.0)),
+            Effect::Write(record) | Effect::Remember(record) => {
+                BenchEffect::Write(records.take(record.0))
+            }
             Effect::Checkpoint(record) => BenchEffect::Checkpoint(records.take(record.0)),
             Effect::Mark(step) => BenchEffect::Mark(name(step)),
             Effect::SetTimer(delay, timer) => BenchEffect::SetTimer(delay, timers.take(timer.0)),
@@ -177,6 +188,12 @@ impl<P: Protocol> Bench<P> {
             }
             Effect::ReplyCustom(custom) => BenchEffect::Reply(custom.0, custom.1),
             Effect::File(effect) => BenchEffect::File(effect.to_string()),
+            Effect::Call(call) => match *call {
+                HandleEffect::Sync { file, .. } => {
+                    BenchEffect::Sync("", HandleEffect::sync_target(file).to_string())
+                }
+                other => BenchEffect::File(other.to_string()),
+            },
             Effect::Sync(step, target, _) => BenchEffect::Sync(name(step), target.to_string()),
             Effect::ReadFile(file, ..) => BenchEffect::File(format!("reads {file}")),
             Effect::EmitFact(fact) => BenchEffect::State(fact),

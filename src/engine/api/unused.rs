@@ -11,7 +11,7 @@ use super::protocol::{Step, StepInfo};
 use serde::{Deserialize, Serialize};
 
 /// The settings of a protocol that has none. A scenario writes `protocol: Name()`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NoSettings {}
 

@@ -15,6 +15,8 @@ pub struct InvariantInfo {
     pub(crate) name: &'static str,
     pub(crate) kind: InvariantKind,
     pub(crate) has_memory: bool,
+    /// What a built-in invariant demands, for `explain`.
+    pub(crate) meaning: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

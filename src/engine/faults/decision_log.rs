@@ -84,6 +84,12 @@ impl Core {
             | FaultCondition::Before(..)
             | FaultCondition::After(..)
             | FaultCondition::Inside(..) => InjectionPoint::Trigger,
+            // At equal times, a fault precedes the completion of a sync.
+            FaultCondition::EachForce { .. }
+                if matches!(definition.what, FaultAction::Crash { .. }) =>
+            {
+                InjectionPoint::Clock
+            }
             FaultCondition::EachForce { .. } => {
                 InjectionPoint::Force { asked: self.faults.force_event(rule) }
             }

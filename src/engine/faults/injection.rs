@@ -34,7 +34,6 @@ use crate::{
             effects::HandlerFlow,
             node::{DOWN, PAUSED},
         },
-        storage::device::FailedSync,
     },
 };
 use std::sync::Arc;
@@ -555,17 +554,12 @@ impl Core {
         if log_counts.lost_acknowledged > 0 {
             self.count_fake_sync_loss(node);
         }
-        let random = [key.word(0, 1), key.word(0, 2), key.word(0, 3)];
-        let files = self.crash_files(node, crash.surviving, random);
+        let files = self.crash_files(node, crash, key);
         self.storage(node).disk_mut().drop_page_cache();
         let counts = &mut self.observer.counters_mut().nodes;
         counts.records_lost += u64::from(log_counts.lost);
         counts.records_kept += u64::from(log_counts.kept);
-        SurvivingData {
-            records: Some(log_counts.kept),
-            sectors: files.map(|files| files.sectors),
-            names: files.map(|files| files.directory_changes),
-        }
+        SurvivingData { records: Some(log_counts.kept), sectors: files.sectors, names: files.names }
     }
 
     pub(crate) fn drop_volatile_state(&mut self, node: NodeId) {
@@ -599,35 +593,6 @@ impl Core {
             }
         }
         self.runtime(node).inbox = inbox;
-    }
-
-    /// Crashes a node after a failed force, because its view of the log is no longer valid.
-    pub(crate) fn fail_force(&mut self, node: NodeId, job: AsyncJob, failure: PendingSyncFailure) {
-        let PendingSyncFailure { rule, injection_key, downtime, surviving } = failure;
-        let failed_sync = self.setup.geometry.failed_sync;
-        let mode = match failed_sync {
-            FailedSync::LostWithTheNode => CrashMode::Keep,
-            FailedSync::ReadAsNew | FailedSync::ReadAsOld => CrashMode::KeepCache,
-        };
-        if matches!(job, AsyncJob::Log(_)) {
-            self.storage(node).fail_job(job, failed_sync);
-        }
-        let effects_left = 0;
-        let at_end = true;
-        let handler = None;
-        self.crash(
-            node,
-            PendingCrash {
-                rule,
-                effects_left,
-                at_end,
-                surviving,
-                injection_key,
-                handler,
-                downtime,
-                mode,
-            },
-        );
     }
 
     fn pause(&mut self, rule: u16, node: NodeId, duration: &FaultDuration) {

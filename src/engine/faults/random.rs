@@ -55,8 +55,14 @@ impl Core {
             let key = self
                 .random
                 .key(Purpose::Faults, [self.faults.id_hash(rule), name_hash, target_hash, 0]);
-            if self.draw_firing(rule, chance, key) {
-                self.faults.set_force_event(rule, force_event);
+            if !self.draw_firing(rule, chance, key) {
+                continue;
+            }
+            self.faults.set_force_event(rule, force_event);
+            if matches!(self.setup.rules[usize::from(rule)].what, FaultAction::Crash { .. }) {
+                let injection_key = self.faults.injection_key(rule);
+                self.storage(node).inject_crash_in_sync(rule, injection_key);
+            } else {
                 self.inject(rule, Some(node), &mut MessageFaults::default());
             }
         }

@@ -19,7 +19,7 @@ use crate::{
         model_version::ModelVersion,
         quantity::{Offset, PartsPerMillion},
     },
-    engine::prelude::*,
+    engine::{prelude::*, storage::images::CrashModel},
 };
 
 /// A replay script: explicit decisions that override random values. Empty by default.
@@ -37,6 +37,8 @@ pub struct Script {
     pub(crate) chaos: Option<std::sync::Arc<super::chaos::Chaos>>,
     /// The version of the engine's models, which is kept here for the same reason.
     pub(crate) version: ModelVersion,
+    /// The atomic unit and the scripted crash images, for the same reason.
+    pub(crate) crashes: CrashModel,
     /// Lets every client continue in the quiet tail, to find out what stopping them has changed.
     pub(crate) continues_clients: bool,
     /// The clients that continue after their own `until` or, if they are followers, in the quiet
@@ -179,8 +181,13 @@ impl Script {
         Self { otherwise: fallback, ..Self::default() }
     }
 
-    pub(crate) fn with_version(self, version: ModelVersion) -> Self {
-        Self { version, ..self }
+    pub(crate) fn with_models(self, version: ModelVersion, crashes: CrashModel) -> Self {
+        Self { version, crashes, ..self }
+    }
+
+    /// Returns an empty script for the same kind of disk.
+    pub(crate) fn without_decisions(&self) -> Self {
+        Self { crashes: self.crashes.without_script(), ..Self::default() }
     }
 
     /// Sets a message's delivery outcome, replacing any earlier entry.

@@ -164,7 +164,7 @@ impl FaultState {
 
     /// Returns the hash of the fault rule's id, which seeds all its random draws.
     #[inline]
-    pub(super) fn id_hash(&self, rule: u16) -> u64 {
+    pub(crate) fn id_hash(&self, rule: u16) -> u64 {
         self.rule(rule).id_hash
     }
 

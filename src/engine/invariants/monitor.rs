@@ -100,6 +100,14 @@ impl<P: Protocol> Monitor<P> {
         self.checks.reset();
     }
 
+    /// Leaks the copies of a node's state, which may share a poisoned lock with it.
+    pub(crate) fn forget_node(&mut self, node: NodeId) {
+        if let Some(visibility) = self.nodes.get_mut(usize::from(node.0)) {
+            let fresh = NodeVisibility::new(P::new(&self.config, node));
+            std::mem::forget(std::mem::replace(visibility, fresh));
+        }
+    }
+
     fn node(&mut self, node: NodeId) -> &mut NodeVisibility<P> {
         &mut self.nodes[usize::from(node.0)]
     }

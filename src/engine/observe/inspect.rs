@@ -261,6 +261,8 @@ impl Core {
             Effect::Write(_) => format!("write {payload}"),
             Effect::Checkpoint(_) => format!("checkpoint {payload}"),
             Effect::File(effect) => effect.to_string(),
+            Effect::Call(call) => call.to_string(),
+            Effect::Remember(_) => format!("expect {payload}"),
             Effect::Sync(_, target, _) => format!("sync {target}"),
             Effect::ReadFile(name, ..) => format!("wait for the bytes of {name}"),
             Effect::EmitFacts(_) => "emit events".to_owned(),

@@ -259,6 +259,10 @@ impl Trace {
         &self.details
     }
 
+    pub(crate) fn details_mut(&mut self) -> &mut RunDetails {
+        &mut self.details
+    }
+
     /// Adds the details of the latest entry.
     #[cold]
     pub(crate) fn add_details(&mut self, details: EntryDetails) {

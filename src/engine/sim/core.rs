@@ -24,7 +24,7 @@ use super::{
     payloads::{PayloadStore, Payloads, SlotPolicy},
     random_source::RandomSource,
     scheduler::Scheduler,
-    setup::ServiceModel,
+    setup::{HandlerConcurrency, ServiceModel},
 };
 use crate::engine::api::declarations::Attachment;
 use crate::{
@@ -56,6 +56,7 @@ use std::{
 
 /// All simulation state except the protocol's node states.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags for the hot path")]
 pub(crate) struct Core<S: ?Sized = dyn Payloads> {
     pub(crate) setup: Arc<RunSetup>,
     pub(crate) catalog: Arc<Catalog>,
@@ -84,6 +85,8 @@ pub(crate) struct Core<S: ?Sized = dyn Payloads> {
     /// Whether a message or response has left since those were last told. Valid only if watched.
     pub(crate) has_sent: bool,
     pub(crate) changes: Option<Box<ChangeRecorder>>,
+    /// Whether any node runs handlers concurrently, or has ever taken a disk handle.
+    pub(crate) has_prologue: bool,
     /// See [`Protocol::TIMERS_SCANNED_MAX`].
     pub(crate) timers_scanned_max: usize,
     /// The protocol's messages, records and timers. `World` knows their types; the methods of
@@ -129,6 +132,7 @@ impl<P: Protocol> Core<PayloadStore<P>> {
             is_watched: false,
             has_sent: false,
             changes: None,
+            has_prologue: setup.service.iter().any(|it| it.others == HandlerConcurrency::Run),
             timers_scanned_max: P::TIMERS_SCANNED_MAX,
             setup,
             catalog,

@@ -94,7 +94,7 @@ impl Core {
     /// Starts a handler's service time on a concurrent node. Returns the job that its effects wait
     /// for.
     #[cold]
-    pub(super) fn begin_concurrent_handler(
+    pub(crate) fn begin_concurrent_handler(
         &mut self,
         node: NodeId,
         event: u64,

@@ -19,6 +19,7 @@ use crate::{
         events::facts::Fact,
         prelude::*,
         storage::{
+            calls::HandleEffect,
             device::{FileEffect, SyncTarget},
             disk::FileName,
         },
@@ -52,6 +53,8 @@ pub(crate) enum Effect {
     ReplyWithHint(OpId, ReplyHint),
     /// Facts, and the key under which they are emitted at most once.
     EmitFacts(Box<(Option<u64>, List<Fact>)>),
+    Call(Box<HandleEffect>),
+    Remember(RecordSlot),
 }
 
 impl Effect {
@@ -60,10 +63,23 @@ impl Effect {
         match *self {
             Self::Send(_, message) => Some(Payload::Message(message)),
             Self::SetTimer(_, timer) | Self::CancelTimer(timer) => Some(Payload::Timer(timer)),
-            Self::Force(_, record, _) | Self::Write(record) | Self::Checkpoint(record) => {
-                Some(Payload::Record(record))
-            }
+            Self::Force(_, record, _)
+            | Self::Write(record)
+            | Self::Checkpoint(record)
+            | Self::Remember(record) => Some(Payload::Record(record)),
             Self::Interrupted(ref interrupted) => interrupted.effect().payload(),
+            _ => None,
+        }
+    }
+
+    /// Returns the effect's change to a file or to the directory, if it has one.
+    pub(crate) fn file_change(&self) -> Option<&FileEffect> {
+        match self {
+            Self::File(change) => Some(change),
+            Self::Call(call) => match &**call {
+                HandleEffect::Change(change) => Some(change),
+                _ => None,
+            },
             _ => None,
         }
     }
@@ -77,6 +93,8 @@ impl Effect {
             | Self::Write(_)
             | Self::Checkpoint(_)
             | Self::File(_)
+            | Self::Call(_)
+            | Self::Remember(_)
             | Self::Sync(..) => true,
             Self::Interrupted(interrupted) => interrupted.modifies_storage(),
             _ => false,

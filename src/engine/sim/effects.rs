@@ -30,8 +30,10 @@ use crate::{
     },
 };
 
-/// The step of a force that the protocol has not named.
+/// The step of a force or sync that the protocol has not named.
 pub(crate) const UNNAMED_STEP: u16 = u16::MAX;
+/// The label of such a sync in a script.
+pub(crate) const UNNAMED_SYNC: &str = "unnamed sync";
 
 /// The way a handler proceeds after an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,6 +115,13 @@ impl Core {
             Payload::Record(record),
         );
         self.storage(node).log_mut().append(record, WriteMode::Unforced, event);
+        self.emit_log_facts(node);
+    }
+
+    /// Appends a record that is durable at once, without an event.
+    pub(crate) fn remember(&mut self, node: NodeId, record: RecordSlot) {
+        let event = self.cause;
+        self.storage(node).append_durable(record, event);
         self.emit_log_facts(node);
     }
 
@@ -256,7 +265,7 @@ impl Core {
     }
 
     /// Performs the deferred effects of the suspended handlers whose jobs are complete.
-    pub(super) fn resume_parked(&mut self, node: NodeId, job: AsyncJob) {
+    pub(crate) fn resume_parked(&mut self, node: NodeId, job: AsyncJob) {
         match job {
             AsyncJob::Log(lsn) => {
                 self.cause = self.trace_local(node, TraceKind::Durable, u64::from(lsn.0));
@@ -434,6 +443,11 @@ impl Core {
                 self.start_read(node, name, first, sectors)
             }
             Effect::File(effect) => self.apply_file_effect(node, *effect),
+            Effect::Call(call) => return (self.perform_call(node, *call), UNNAMED_STEP),
+            Effect::Remember(record) => {
+                self.remember(node, record);
+                HandlerFlow::Continue
+            }
             Effect::ReplyWithHint(op, hint) => {
                 self.send_hint(node, op, hint);
                 HandlerFlow::Continue

@@ -28,6 +28,8 @@ pub(crate) enum MemoryLimit {
     MessagesInFlight,
     RecordedEvents,
     RecordedText,
+    /// The total length of a node's files.
+    Disk,
     /// This many steps of work.
     Work(u64),
     /// A statement of a handler, with the error that names the limit.

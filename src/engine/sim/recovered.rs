@@ -3,6 +3,7 @@
 //! A node that is down at the end has no state in memory, so it reports what its log would restore.
 //! One that never restarts counts as wiped.
 
+use super::wreckage::ignoring_destructors;
 use crate::engine::{
     api::{
         card::{Card, CardContext},
@@ -18,7 +19,10 @@ impl<P: Protocol> World<P> {
         let recovered = self.recovered_state(node);
         let state = &mut self.states[usize::from(node.0)];
         let crashed = std::mem::replace(state, recovered);
-        state.reuse_caches(crashed);
+        match self.core.has_prologue && self.core.catalog.is_users {
+            true => ignoring_destructors(|| state.reuse_caches(crashed)),
+            false => state.reuse_caches(crashed),
+        }
     }
 
     /// Builds the state that a node's log restores.

@@ -12,34 +12,30 @@
 //!
 //! This file is long because it holds the three traits together with their implementations.
 
-use super::{limits::EVENTS_MAX, world::SignalSink};
+pub use super::catalog::Catalog;
+
+use super::{
+    catalog::{custom_types, invariants_of},
+    limits::EVENTS_MAX,
+    world::SignalSink,
+};
 use crate::{
     base::{
         debug_text::marked,
-        draws::name_hash,
-        labels::Labels,
-        order::Order as _,
         settings::{Defaults, SettingsSchema},
-        symbol::intern_list,
         text::{decode::NamedValue, diagnostic::Diagnostic},
     },
     engine::{
         api::{
             card::Card,
-            declarations::{Attachment, Declarations, Describer, LoadContext},
+            declarations::LoadContext,
             guarantees::{Exception, GuaranteeInfo, ScenarioInputs, UnreachableProperty},
-            protocol::{
-                Alternative, BadSetting, FaultTolerance, NodeSpec, Step, StepInfo, UnusedSetting,
-            },
+            protocol::{Alternative, BadSetting, FaultTolerance, Step, StepInfo, UnusedSetting},
         },
         clients::StoppedClient,
         events::{
-            custom::{CALL_KIND, CustomTypeInfo},
-            derived::DerivedEvent,
-            facts::Placement,
-            format::DynamicValue,
+            custom::CustomTypeInfo,
             invariants::{InvariantInfo, InvariantStatus},
-            named::{EVENT, EventSchema},
             operations::HistoryEntry,
             request_kinds::RequestKind,
         },
@@ -240,6 +236,19 @@ pub trait Simulation {
     fn take_changes(&mut self) -> Changes {
         Changes::default()
     }
+    /// Cleans up after a handler that has panicked, and completes the recording.
+    #[doc(hidden)]
+    fn clear_wreckage(&mut self) {}
+    /// Returns whether a node has taken a disk handle. A fork may then share its storage engine.
+    #[doc(hidden)]
+    fn has_disk_handle(&self) -> bool {
+        false
+    }
+    /// Returns the path and the content of each file of a node, as a read would find them.
+    #[doc(hidden)]
+    fn files(&self, _node: NodeId) -> Vec<(String, Vec<u8>)> {
+        Vec::new()
+    }
     /// Returns the digest of the current state.
     fn digest(&self) -> u128;
 }
@@ -271,283 +280,6 @@ pub struct RunSummary {
 
 /// The reason for which a crashed node is listed as waiting.
 pub(crate) const DOWN_REASON: &str = "it is down";
-
-/// The names of a configured protocol's nodes, roles, steps, and message, record and timer types,
-/// by index.
-#[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts about the protocol")]
-pub struct Catalog {
-    /// Node names.
-    pub nodes: Vec<String>,
-    /// Role names, in the order of first appearance.
-    pub roles: Vec<&'static str>,
-    /// The role of each node.
-    pub role_of: Vec<u8>,
-    /// The nodes that serve clients.
-    pub serving: Vec<NodeId>,
-    /// The names of the message types.
-    pub messages: Labels,
-    /// The names of the log record types.
-    pub records: Labels,
-    /// The names of the timer types.
-    pub timers: Labels,
-    /// The named steps that the guarantees depend on.
-    pub steps: &'static [StepInfo],
-    /// The supported requests; empty if undeclared.
-    pub requests: &'static [RequestKind],
-    /// The custom request, response and fact types.
-    pub words: Vec<&'static CustomTypeInfo>,
-    pub(crate) invariants: Vec<InvariantInfo>,
-    /// Whether the protocol is written in another crate.
-    pub(crate) is_users: bool,
-    /// The named events that the protocol declares.
-    pub(crate) events: Vec<EventSchema>,
-    /// Whether any node runs in the user's program.
-    pub(crate) runs_program: bool,
-    /// Whether all messages and state are the JSON of a user's program, which is shown as is.
-    pub(crate) is_all_users_text: bool,
-    /// Whether calls travel over TCP.
-    pub(crate) uses_tcp: bool,
-    pub(crate) attachment: Attachment,
-    /// The nodes that must store each register, if that is known.
-    pub(crate) placement: Option<Placement>,
-    /// The events that are computed from the protocol's facts.
-    pub(crate) derived: &'static [DerivedEvent],
-    /// The names of saga steps in those events, by index.
-    pub(crate) saga_steps: Vec<String>,
-    /// Selects the wording of shared facts, such as `outbox`; empty for the general wording.
-    pub(crate) terms: &'static str,
-    describe: Option<Describer>,
-    /// A bit for each step that the run omits. Only the catalog of a `Run` has any.
-    omitted: u64,
-    /// The number of trailing steps that only mark a place for faults.
-    marker_steps: usize,
-    pub(crate) message_hashes: Vec<u64>,
-    pub(crate) request_hash: u64,
-    pub(crate) reply_hash: u64,
-}
-
-impl Catalog {
-    /// Creates a catalog with only node names and a single role, for traces built in tests.
-    #[doc(hidden)]
-    pub fn named(nodes: &[&str]) -> Self {
-        Self {
-            nodes: nodes.iter().map(|&name| name.to_owned()).collect(),
-            roles: vec!["node"],
-            role_of: vec![0; nodes.len()],
-            serving: Vec::new(),
-            messages: Labels::default(),
-            records: Labels::default(),
-            timers: Labels::default(),
-            steps: &[],
-            requests: &[],
-            words: Vec::new(),
-            invariants: Vec::new(),
-            is_users: false,
-            events: Vec::new(),
-            runs_program: false,
-            is_all_users_text: false,
-            uses_tcp: false,
-            attachment: Attachment::default(),
-            placement: None,
-            derived: &[],
-            saga_steps: Vec::new(),
-            terms: "",
-            describe: None,
-            omitted: 0,
-            marker_steps: 0,
-            message_hashes: Vec::new(),
-            request_hash: name_hash("request"),
-            reply_hash: name_hash("reply"),
-        }
-    }
-
-    fn of<P: Protocol>(config: &P::Config) -> Self {
-        let labels =
-            [Labels::of::<P::Message>(), Labels::of::<P::Record>(), Labels::of::<P::Timer>()];
-        let declared = P::declarations(config);
-        let mut words = custom_types(P::UNDERSTANDS, P::WORDS);
-        words.retain(|info| !declared.unused_types.contains(info));
-        let catalog = Self::new(P::topology(config), labels, P::Step::ALL, declared);
-        let is_users =
-            !std::any::type_name::<P>().starts_with(concat!(env!("CARGO_CRATE_NAME"), "::"));
-        Self {
-            requests: P::UNDERSTANDS,
-            words,
-            invariants: invariants_of::<P>(),
-            is_users,
-            ..catalog
-        }
-    }
-
-    fn new(
-        specs: Vec<NodeSpec>,
-        mut labels: [Labels; 3],
-        mut steps: &'static [StepInfo],
-        declared: Declarations,
-    ) -> Self {
-        for (labels, names) in labels.iter_mut().zip(declared.labels) {
-            if let Some(names) = names {
-                *labels = Labels::from_names(names);
-            }
-        }
-        if !declared.steps.is_empty() {
-            steps = intern_list([steps, &declared.steps].concat());
-        }
-        let [messages, records, timers] = labels;
-        let mut roles = Vec::new();
-        let mut role_of = Vec::new();
-        for spec in &specs {
-            let known = roles.iter().position(|role| *role == spec.role);
-            role_of.push(known.unwrap_or_else(|| {
-                roles.push(spec.role);
-                roles.len() - 1
-            }) as u8);
-        }
-        let serving = specs.iter().enumerate().filter(|(_, node)| node.serves_clients);
-        Self {
-            serving: serving.map(|(node, _)| NodeId(node as u16)).collect(),
-            nodes: specs.into_iter().map(|spec| spec.name).collect(),
-            roles,
-            role_of,
-            message_hashes: messages.names().iter().map(|name| name_hash(name)).collect(),
-            messages,
-            records,
-            timers,
-            steps,
-            requests: &[],
-            words: Vec::new(),
-            invariants: Vec::new(),
-            is_users: false,
-            events: declared.events,
-            runs_program: declared.runs_program,
-            is_all_users_text: declared.is_all_users_text,
-            uses_tcp: declared.uses_tcp,
-            attachment: declared.attachment,
-            placement: declared.placement,
-            derived: declared.derived,
-            saga_steps: declared.saga_steps,
-            terms: declared.terms,
-            describe: declared.describe,
-            omitted: 0,
-            marker_steps: declared
-                .steps
-                .iter()
-                .rev()
-                .take_while(|step| step.guards.is_empty())
-                .count(),
-            request_hash: name_hash("request"),
-            reply_hash: name_hash("reply"),
-        }
-    }
-
-    /// Decodes a custom value into named fields. Returns `None` if the protocol does not declare
-    /// its type.
-    pub fn value(&self, custom: &CustomValue) -> Option<DynamicValue> {
-        let info = self.words.iter().chain([&EVENT]).find(|info| info.kind == custom.kind)?;
-        DynamicValue::of(info, custom)
-    }
-
-    /// Formats a custom value for display: `Appended stream 7 by n2`.
-    pub fn format_custom(&self, custom: &CustomValue) -> String {
-        let described = self.describe.and_then(|describe| describe(self, custom));
-        let name = |node| self.name(node);
-        described.unwrap_or_else(|| match self.value(custom) {
-            Some(value) if [EVENT.kind, CALL_KIND].contains(&custom.kind) => value.as_call(&name),
-            Some(value) => value.words(&name),
-            None => format!("{custom:?}"),
-        })
-    }
-
-    /// Returns a node's name, or its id if it is unknown.
-    pub fn name(&self, node: NodeId) -> String {
-        self.nodes.get(usize::from(node.0)).map_or_else(|| node.to_string(), String::clone)
-    }
-
-    /// Returns a step's name, or `?` if it is unknown.
-    pub(crate) fn step(&self, step: u16) -> &'static str {
-        self.steps.get(usize::from(step)).map_or("?", |step| step.name)
-    }
-
-    /// Returns whether the run omits a step.
-    pub(crate) fn is_omitted(&self, step: u16) -> bool {
-        self.omitted.checked_shr(step.into()).is_some_and(|rest| rest & 1 == 1)
-    }
-
-    /// Returns a copy for a run that omits these steps.
-    pub(crate) fn omitting(&self, omitted: u64) -> Self {
-        Self { omitted, ..self.clone() }
-    }
-
-    /// Returns the steps that a scenario can omit.
-    pub(crate) fn ablatable_steps(&self) -> &'static [StepInfo] {
-        &self.steps[..self.steps.len().saturating_sub(self.marker_steps).min(64)]
-    }
-
-    /// Returns a client's endpoint.
-    pub fn client_end(&self, client: ClientId) -> Endpoint {
-        Endpoint(self.nodes.len() as u16 + client.0)
-    }
-
-    /// Returns an endpoint's name: the node's name, or `client1`, `client2`, …
-    pub fn endpoint(&self, endpoint: Endpoint) -> String {
-        let index = usize::from(endpoint.0);
-        match self.nodes.get(index) {
-            Some(name) => name.clone(),
-            None => format!("client{}", index - self.nodes.len() + 1),
-        }
-    }
-
-    /// Returns a node's name.
-    pub fn node(&self, node: NodeId) -> &str {
-        &self.nodes[usize::from(node.0)]
-    }
-
-    /// Looks up a node by name.
-    pub fn find_node(&self, name: &str) -> Option<NodeId> {
-        self.nodes.iter().position(|known| known == name).map(|node| NodeId(node as u16))
-    }
-
-    /// Returns the nodes of a role in id order, or `None` if the role is unknown.
-    pub fn nodes_of(&self, role: &str) -> Option<Vec<NodeId>> {
-        let role = self.roles.iter().position(|known| *known == role)? as u8;
-        let members = self.role_of.iter().enumerate().filter(|&(_, &of)| of == role);
-        Some(members.map(|(node, _)| NodeId(node as u16)).collect())
-    }
-}
-
-fn invariants_of<P: Protocol>() -> Vec<InvariantInfo> {
-    let mut infos = Vec::new();
-    for invariant in &P::invariants() {
-        infos.push(invariant.info);
-    }
-    infos
-}
-
-/// Collects a protocol's custom types. Panics on a reserved name or a tag collision.
-fn custom_types(
-    requests: &'static [RequestKind],
-    declared: &'static [&'static CustomTypeInfo],
-) -> Vec<&'static CustomTypeInfo> {
-    let requested = requests.iter().filter_map(|kind| match kind {
-        RequestKind::Word(info) => Some(*info),
-        _ => None,
-    });
-    let mut types: Vec<_> = requested.chain(declared.iter().copied()).collect();
-    types.order();
-    types.dedup();
-    if let Some(CustomTypeInfo { name, .. }) =
-        types.iter().find(|info| RequestKind::is_shared(info.name))
-    {
-        panic!("{name} is an operation of all protocols: call the word otherwise");
-    }
-    for pair in types.windows(2) {
-        let one = pair[0].name;
-        let other = pair[1].name;
-        assert!(pair[0].kind != pair[1].kind, "the words {one} and {other} collide: rename one");
-    }
-    types
-}
 
 /// Formats settings in scenario syntax, prefixed by the protocol's name.
 fn settings_text(name: &str, settings: &dyn Debug) -> String {
@@ -779,6 +511,16 @@ impl<P: Protocol> Simulation for World<P> {
     }
     fn take_changes(&mut self) -> Changes {
         self.core.changes.take().map(|recorder| recorder.changes).unwrap_or_default()
+    }
+    fn clear_wreckage(&mut self) {
+        Self::clear_wreckage(self);
+    }
+    fn has_disk_handle(&self) -> bool {
+        self.core.runtimes.iter().any(|runtime| runtime.storage.disk().has_handle)
+    }
+    fn files(&self, node: NodeId) -> Vec<(String, Vec<u8>)> {
+        let files = self.core.runtimes[usize::from(node.0)].storage.disk().cached_files();
+        files.into_iter().map(|(name, bytes)| (name.to_string(), bytes.to_vec())).collect()
     }
     fn digest(&self) -> u128 {
         Self::digest(self)

@@ -32,6 +32,7 @@ impl Core {
             Effect::Force(step, ..) => digest_after(before, &(3, step)),
             Effect::Write(_) => digest_after(before, &4),
             Effect::Checkpoint(_) => digest_after(before, &5),
+            Effect::Remember(_) => digest_after(before, &17),
             Effect::Interrupted(interrupted) => {
                 let inner = self.hash_effect(digest_after(before, &13).fold, interrupted.effect());
                 return digest_after(inner, &interrupted.triggers_passed()).fold;

@@ -25,7 +25,7 @@ use super::{
     node::{FORCING, PAUSED, SERVING},
     payloads::{PayloadStore, Payloads as _, SlotPolicy},
     runner::{DOWN_REASON, RunSummary, StopReason},
-    setup::HandlerConcurrency,
+    wreckage::{PanicGuard, Wreckage},
 };
 use crate::base::run_limit::RunLimit;
 use crate::engine::api::declarations::Attachment;
@@ -65,8 +65,7 @@ pub struct World<P: Protocol> {
     pub(crate) config: Arc<P::Config>,
     pub(crate) states: Vec<P>,
     pub(crate) core: Core<PayloadStore<P>>,
-    /// Whether any node runs handlers concurrently.
-    has_concurrent_nodes: bool,
+    pub(crate) wreckage: Option<Box<Wreckage>>,
     /// The event limit of a run that is not fully recorded.
     pub(crate) events_max: u64,
 }
@@ -87,17 +86,17 @@ impl<P: Protocol> World<P> {
         for node in 0..catalog.nodes.len() as u16 {
             states.push(P::new(&config, NodeId(node)));
         }
-        let has_concurrent_nodes = has_concurrent_nodes(&setup);
         let mut core = Core::new(setup, catalog, policy);
         if let Some(monitor) = Monitor::new(&config, P::invariants()) {
             core.payloads.monitor = Some(Box::new(monitor));
             core.start_watching();
         }
-        Self { config, states, core, has_concurrent_nodes, events_max: EVENTS_MAX }
+        Self { config, states, core, wreckage: None, events_max: EVENTS_MAX }
     }
 
     /// Restarts at time zero with this seed, keeping allocations.
     pub fn reset(&mut self, seed: Seed, recording: Recording) {
+        self.clear_wreckage();
         self.core.payloads.truncate([0; 3]);
         self.core.reset(seed, recording);
         self.core.end = self.core.setup.end;
@@ -349,15 +348,28 @@ impl<P: Protocol> World<P> {
             );
             return self.core.count_fault_effect(rule);
         }
+        if let Some(injection) = runtime.storage.take_crash_in_sync(job)
+            && self.core.crash_in_sync(node, injection)
+        {
+            return;
+        }
+        let runtime = self.core.runtime(node);
         let is_sync = matches!(job, AsyncJob::File(..) | AsyncJob::Directory(_));
-        if is_sync && runtime.status & PAUSED != 0 && runtime.storage.has_sync_failure() {
+        if is_sync && runtime.status & PAUSED != 0 && runtime.storage.may_fail_sync() {
             // The node sees the failure on resume.
             return runtime.finished_while_paused.push_back((job, cause));
         }
-        match runtime.storage.take_sync_failure(job) {
-            Some(failure) if is_sync => return self.handle_failed_sync(node, job, failure),
-            Some(failure) => return self.core.fail_force(node, job, failure),
-            None => {}
+        match runtime.storage.calls.is_sync_failing.take_if(|_| is_sync) {
+            Some(true) => {
+                self.core.fail_called_sync(node, job);
+                return self.drain_inbox(node);
+            }
+            Some(false) => {}
+            None => match runtime.storage.take_sync_failure(job) {
+                Some(failure) if is_sync => return self.handle_failed_sync(node, job, failure),
+                Some(failure) => return self.core.fail_force(node, job, failure),
+                None => {}
+            },
         }
         if runtime.status & PAUSED != 0 {
             runtime.finished_while_paused.push_back((job, cause));
@@ -383,6 +395,7 @@ impl<P: Protocol> World<P> {
         let mut ctx = Ctx::bypassing_deferred(node, self.config.as_ref(), &mut self.core);
         let state = &mut self.states[usize::from(node.0)];
         let action = state.on_failed_sync(&mut ctx);
+        assert!(!ctx.has_disk_session(), "`on_failed_sync` cannot use a disk handle");
         if self.core.is_watched {
             self.core.watch_handler(node, state, HandlerEnd::default());
         }
@@ -479,17 +492,16 @@ impl<P: Protocol> World<P> {
         if !self.core.faults.each_effect_rules().is_empty() {
             self.core.run_each_effect_rules(node, event_key);
         }
-        let waits_for = if self.has_concurrent_nodes {
-            self.core.begin_concurrent_handler(node, event_key[0])
-        } else {
-            None
-        };
+        let has_prologue = self.core.has_prologue;
         let mut ctx = Ctx::new(node, self.config.as_ref(), &mut self.core);
-        if let Some(job) = waits_for {
-            ctx.defer_until(job);
+        if has_prologue {
+            ctx.run_prologue(event_key[0]);
         }
+        let guard = PanicGuard { node, wreckage: &mut self.wreckage };
         handler(&mut self.states[usize::from(node.0)], &mut ctx);
+        std::mem::forget(guard);
         if ctx.has_epilogue() {
+            ctx.end_session();
             ctx.show_state(&self.states);
             ctx.park_or_crash();
         }
@@ -514,8 +526,4 @@ impl<P: Protocol> World<P> {
             }
         }
     }
-}
-
-fn has_concurrent_nodes(setup: &RunSetup) -> bool {
-    setup.service.iter().any(|service| service.others == HandlerConcurrency::Run)
 }

@@ -11,7 +11,7 @@
 //! page needs one. Seeks and transfers have fixed costs; only the force latency is random. Rotation
 //! is not modelled, because no result depends on it.
 
-use super::disk::{FileId, FileName, TransferExtent, WriteSeq};
+use super::disk::{Bytes, FileId, FileName, OpenFile, TransferExtent, WriteSeq};
 use crate::{
     base::{ids::Lsn, list::List},
     engine::{faults::DiskFault, prelude::*},
@@ -58,6 +58,9 @@ pub(crate) enum FileEffect {
     Write(FileName, u32, List<u8>),
     Rename(FileName, FileName),
     Remove(FileName),
+    /// A write through a handle, which follows its file through a rename.
+    WriteOpen(OpenFile, u32, Bytes),
+    SetLength(OpenFile, u32),
 }
 
 impl fmt::Display for SyncTarget {
@@ -75,6 +78,12 @@ impl fmt::Display for FileEffect {
             Self::Create(name) => write!(f, "creates {name}"),
             Self::Write(name, offset, bytes) => {
                 write!(f, "writes {} bytes to {name} at {offset}", bytes.len())
+            }
+            Self::WriteOpen(file, offset, bytes) => {
+                write!(f, "writes {} bytes to {} at {offset}", bytes.0.len(), file.name)
+            }
+            Self::SetLength(file, length) => {
+                write!(f, "sets the length of {} to {length} bytes", file.name)
             }
             Self::Rename(from, to) => write!(f, "renames {from} to {to}"),
             Self::Remove(name) => write!(f, "removes {name}"),
@@ -199,7 +208,7 @@ impl DiskDevice {
     }
 
     /// Returns the end time of the active disk-full fault and the fault rule that injected it.
-    pub(super) fn full_until(&self, now: Time) -> Option<(Time, u16)> {
+    pub(crate) fn full_until(&self, now: Time) -> Option<(Time, u16)> {
         self.full.filter(|&(until, _)| now < until)
     }
 

@@ -7,97 +7,51 @@
 //!   create · rename · remove ──▶ cached directory ──directory sync──▶ stable directory
 //! ```
 //!
-//! Sector writes are atomic; a write of several sectors may tear. With k unsynced sectors, a crash
-//! leaves exactly one of 2^k images. Directory changes survive as a *prefix*, because the file
-//! system's journal orders them. A file whose directory entry is lost is gone, even if its content
-//! was synced.
+//! `crash` decides what a power failure leaves of the unsynced writes. Directory changes survive as
+//! a *prefix*, because the file system's journal orders them. A file whose directory entry is lost
+//! is gone, even if its content was synced.
 //!
 //! Protocols with their own byte format use these files; the others use the record log, which has
 //! no holes because replay could not interpret a missing record. Both are subject to the same
 //! crashes and faults.
 //!
-//! This file is long because it defines the crash semantics of files in one place.
+//! This file is long because every operation must keep the cache, the sectors in transit and the
+//! stable data consistent.
 //!
-//! Limits: there is no background writeback, so only the latest and the in-flight version of an
-//! unsynced sector can survive. Files cannot be truncated. Directory syncs are never faked.
+//! Limits: there is one directory, and its syncs are never faked.
 
-use super::device::FailedSync;
-use crate::base::draws::{below, name_hash};
-use crate::base::list::List;
-use crate::base::table::Table;
+mod crash;
+mod names;
+mod preview;
+mod unsynced;
+
+pub(crate) use crash::Survivors;
+pub(crate) use names::FileId;
+pub use names::FileName;
+pub(crate) use preview::Preview;
+pub(crate) use unsynced::Stamp;
+
+use super::device::{FailedSync, FileEffect};
+use crate::base::{ids::EventId, list::List, table::Table};
+use names::{Directory, DirectoryChange, UnsyncedName};
 use serde::{Serialize, Serializer};
-use std::{fmt, ops::Range};
+use std::ops::Range;
+use unsynced::UnsyncedWrites;
 
-/// The size of a sector, the unit of atomic writes.
+/// The size of a sector, which is by default the unit of atomic writes.
 pub const SECTOR_BYTES: usize = 512;
-
-/// A file name: a stem and an optional number.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct FileName(&'static str, Option<u32>);
-
-impl FileName {
-    /// Creates a name without a number.
-    pub const fn only(stem: &'static str) -> Self {
-        Self(stem, None)
-    }
-
-    /// Creates a numbered name, such as `log.3`.
-    pub const fn numbered(stem: &'static str, number: u32) -> Self {
-        Self(stem, Some(number))
-    }
-
-    /// Returns the stem.
-    pub fn word(self) -> &'static str {
-        self.0
-    }
-
-    /// Returns the hash that seeds random values for this file.
-    pub(super) fn draw_key(self) -> u64 {
-        name_hash(self.0).wrapping_add(self.1.map_or(0, |number| u64::from(number) + 1))
-    }
-
-    /// Returns the number, if the name has one.
-    pub fn number(self) -> Option<u32> {
-        self.1
-    }
-}
-
-impl fmt::Display for FileName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.1 {
-            Some(number) => write!(f, "{}.{number}", self.0),
-            None => f.write_str(self.0),
-        }
-    }
-}
-
-impl fmt::Debug for FileName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{self}")
-    }
-}
-
-/// A file's identity across renames, like an inode number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(crate) struct FileId(u32);
-
-impl FileId {
-    pub(crate) const fn as_u64(self) -> u64 {
-        self.0 as u64
-    }
-}
 
 /// The sequence number of a file write or directory change.
 pub(crate) type WriteSeq = u32;
 
 /// The sectors that one sync writes, with their indices.
-type SectorBatch = List<(u32, Sector)>;
+type SectorBatch = List<(u32, Bytes)>;
 
-/// The bytes of one sector.
+/// Bytes that are hashed a word at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Sector(List<u8>);
+pub(crate) struct Bytes(pub(crate) List<u8>);
 
-impl Serialize for Sector {
+impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)
     }
@@ -122,6 +76,8 @@ struct File {
     drive_cache: Vec<SectorBatch>,
     written: WriteSeq,
     synced: WriteSeq,
+    #[serde(skip_serializing_if = "UnsyncedWrites::is_implied_by_sectors")]
+    unsynced: UnsyncedWrites,
     /// The bit rot that this file has suffered. A later write may have repaired it.
     #[serde(skip)]
     bit_flips: Vec<BitFlip>,
@@ -136,50 +92,6 @@ struct BitFlip {
     rule: Option<u16>,
 }
 
-/// A modification of the directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-enum DirectoryChange {
-    Bind(FileName, FileId),
-    Rename(FileName, FileName),
-    Remove(FileName),
-}
-
-/// A map from names to files, sorted by name.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-struct Directory(List<(FileName, FileId)>);
-
-impl Directory {
-    fn get(&self, name: FileName) -> Option<FileId> {
-        // Callers usually pass the constant that created the file, so compare pointers first.
-        let is_same = |(existing, _): &(FileName, _)| {
-            std::ptr::eq(existing.0, name.0) && existing.1 == name.1
-        };
-        let index = self.0.iter().take(8).position(is_same);
-        let index = index.or_else(|| self.0.binary_search_by_key(&name, |&(name, _)| name).ok())?;
-        Some(self.0[index].1)
-    }
-
-    fn apply(&mut self, change: DirectoryChange) {
-        match change {
-            DirectoryChange::Bind(name, file) => self.bind(name, file),
-            DirectoryChange::Remove(name) => self.0.retain(|&(existing, _)| existing != name),
-            DirectoryChange::Rename(from, to) => {
-                if let Some(file) = self.get(from) {
-                    self.0.retain(|&(existing, _)| existing != from);
-                    self.bind(to, file);
-                }
-            }
-        }
-    }
-
-    fn bind(&mut self, name: FileName, file: FileId) {
-        match self.0.binary_search_by_key(&name, |&(name, _)| name) {
-            Ok(index) => self.0[index].1 = file,
-            Err(index) => self.0.insert(index, (name, file)),
-        }
-    }
-}
-
 /// All files of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Disk {
@@ -187,12 +99,28 @@ pub(crate) struct Disk {
     names: Directory,
     stable_directory: Directory,
     /// Unsynced directory changes, oldest first.
-    changes: List<DirectoryChange>,
+    changes: List<UnsyncedName>,
     /// The number of those changes that the current sync is writing.
     changes_in_flight: Option<WriteSeq>,
     changed: WriteSeq,
     changes_synced: WriteSeq,
     last_file: FileId,
+    /// Whether the node has taken a disk handle. Its open files may then have no name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_handle: bool,
+    /// The number of writes since the last power failure, which orders those of different files.
+    #[serde(skip)]
+    write_count: u64,
+    /// Whether the last crash was one of the process alone.
+    #[serde(skip)]
+    pub(crate) has_kept_cache: bool,
+}
+
+/// A file as a handle refers to it. The name is only for display.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct OpenFile {
+    pub(crate) id: FileId,
+    pub(crate) name: FileName,
 }
 
 /// The size and layout of a disk transfer.
@@ -208,53 +136,10 @@ pub(crate) struct TransferExtent {
     pub(crate) last: u32,
 }
 
-/// Counts of the unsynced file data that a crash kept and lost.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FileCrashCounts {
-    /// Unsynced sectors that survived.
-    pub(crate) kept: u32,
-    /// Unsynced sectors that were lost.
-    pub(crate) lost: u32,
-    /// Directory changes that survived.
-    pub(crate) changes_kept: u32,
-    /// Directory changes that were lost.
-    pub(crate) changes_lost: u32,
-    /// Lost sectors that the disk had falsely acknowledged as synced.
-    pub(crate) lost_acknowledged: u32,
-}
-
-/// The unsynced file data that survives a crash. Sector `i` uses bit `i % 64`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SurvivingFileData {
-    /// One bit per unsynced sector, in the order of [`Disk::unsynced`].
-    pub(crate) sectors: u64,
-    /// The length of the surviving prefix of directory changes.
-    pub(crate) directory_changes: u32,
-}
-
-impl SurvivingFileData {
-    /// Draws the surviving sectors: none, all, a prefix or an arbitrary subset, with equal
-    /// probability.
-    pub(crate) fn draw(random: [u64; 3], sectors: u32, names: u32) -> Self {
-        let prefix = below(random[1], u64::from(sectors.min(63)) + 1);
-        let sectors = match random[0] >> 62 {
-            0 => 0,
-            1 => u64::MAX,
-            2 => (1 << prefix) - 1,
-            _ => random[1],
-        };
-        Self { sectors, directory_changes: below(random[2], u64::from(names) + 1) as u32 }
-    }
-
-    fn keeps_sector(self, index: u32) -> bool {
-        self.sectors >> (index % 64) & 1 == 1
-    }
-}
-
 impl Disk {
     /// Returns whether the disk holds no raw files.
     pub(crate) fn is_unused(&self) -> bool {
-        self.last_file == FileId(0)
+        self.last_file == FileId(0) && !self.has_handle
     }
 
     pub(crate) fn clear(&mut self) {
@@ -291,6 +176,20 @@ impl Disk {
         self.files.get(&file).expect("a directory entry refers to an existing file")
     }
 
+    fn file_mut(&mut self, file: FileId) -> &mut File {
+        self.files.get_mut(&file).expect("a directory entry refers to an existing file")
+    }
+
+    /// Returns the length of an open file, or `None` if it is not on this disk.
+    pub(super) fn open_length(&self, file: FileId) -> Option<u32> {
+        self.files.get(&file).map(|file| file.cached.len() as u32)
+    }
+
+    /// Returns the total length of the files, including those that are removed but may be open.
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.files.values().map(|file| file.cached.len() as u64).sum()
+    }
+
     /// Returns a file's length, including unsynced writes.
     pub(crate) fn length(&self, name: FileName) -> Option<u32> {
         self.find(name).map(|file| self.file(file).cached.len() as u32)
@@ -313,45 +212,71 @@ impl Disk {
         exposed.filter_map(|flip| flip.rule.take()).collect()
     }
 
+    /// Applies a change to the page cache.
+    pub(crate) fn apply(&mut self, effect: &FileEffect, stamp: Stamp) {
+        let event = stamp.event;
+        match *effect {
+            FileEffect::Create(name) => _ = self.create(name, event),
+            FileEffect::Write(name, offset, ref bytes) => {
+                let file = self.find(name).unwrap_or_else(|| self.create(name, event));
+                self.write(OpenFile { id: file, name }, offset, bytes, stamp);
+            }
+            FileEffect::Rename(from, to) => {
+                self.change_directory(DirectoryChange::Rename(from, to), event);
+            }
+            FileEffect::Remove(name) => self.change_directory(DirectoryChange::Remove(name), event),
+            FileEffect::WriteOpen(file, offset, ref bytes) => {
+                self.write(file, offset, &bytes.0, stamp);
+            }
+            FileEffect::SetLength(file, length) => self.set_length(file, length, stamp),
+        }
+    }
+
     /// Creates an empty file, replacing any file of that name.
-    pub(crate) fn create(&mut self, name: FileName) -> FileId {
+    fn create(&mut self, name: FileName, event: EventId) -> FileId {
+        let file = self.add_file();
+        self.change_directory(DirectoryChange::Bind(name, file), event);
+        file
+    }
+
+    fn add_file(&mut self) -> FileId {
         self.last_file.0 += 1;
         self.files.insert(self.last_file, File::default());
-        self.change_directory(DirectoryChange::Bind(name, self.last_file));
         self.last_file
     }
 
-    /// Renames a file, replacing any file of the new name.
-    pub(crate) fn rename(&mut self, from: FileName, to: FileName) {
-        self.change_directory(DirectoryChange::Rename(from, to));
-    }
-
-    pub(crate) fn remove(&mut self, name: FileName) {
-        self.change_directory(DirectoryChange::Remove(name));
-    }
-
-    fn change_directory(&mut self, change: DirectoryChange) {
+    fn change_directory(&mut self, change: DirectoryChange, event: EventId) {
         self.names.apply(change);
-        self.changes.push(change);
+        self.changes.push(UnsyncedName { change, event });
         self.changed += 1;
     }
 
-    /// Writes bytes, creating the file if needed. A gap before them is filled with zeros.
-    pub(crate) fn write(&mut self, name: FileName, offset: u32, bytes: &[u8]) {
-        let file = self.find(name).unwrap_or_else(|| self.create(name));
-        let file = self.files.get_mut(&file).expect("a directory entry refers to an existing file");
-        let start = offset as usize;
+    /// Writes bytes. A gap before them is filled with zeros.
+    fn write(&mut self, open: OpenFile, offset: u32, bytes: &[u8], stamp: Stamp) {
+        self.write_count += 1;
+        let order = self.write_count;
+        let file = self.file_mut(open.id);
+        let old_length = file.cached.len();
         let end = offset as usize + bytes.len();
-        let first = start.min(file.cached.len()) / SECTOR_BYTES;
-        if file.cached.len() < end {
-            file.cached.resize(end, 0);
-        }
-        file.cached[start..end].copy_from_slice(bytes);
-        for sector in first as u32..end.div_ceil(SECTOR_BYTES) as u32 {
-            if let Err(index) = file.dirty.binary_search(&sector) {
-                file.dirty.insert(index, sector);
-            }
-        }
+        write_bytes(&mut file.cached, offset as usize, bytes);
+
+        let first = old_length.min(offset as usize) / SECTOR_BYTES;
+        let overwrites = file.mark_dirty(first as u32..end.div_ceil(SECTOR_BYTES) as u32);
+        let write = unsynced::Write { range: offset..end as u32, old_length, overwrites };
+        file.unsynced.add_write(open.name, write, &file.cached, (order, stamp));
+        file.written += 1;
+    }
+
+    /// Truncates a file, or extends it with zeros.
+    fn set_length(&mut self, open: OpenFile, length: u32, stamp: Stamp) {
+        self.write_count += 1;
+        let order = self.write_count;
+        let file = self.file_mut(open.id);
+        let old_length = file.cached.len() as u32;
+        file.cached.resize(length as usize, 0);
+        let remaining = file.dirty.partition_point(|it| *it < length.div_ceil(SECTOR_BYTES as u32));
+        file.dirty.truncate(remaining);
+        file.unsynced.add_length(open.name, old_length, length, (order, stamp));
         file.written += 1;
     }
 
@@ -394,7 +319,8 @@ impl Disk {
             first: dirty.first().copied().unwrap_or(0),
             last: dirty.last().copied().unwrap_or(0),
         };
-        let copy = |sector| (sector, Sector(sector_of(&file.cached, sector).into()));
+        file.unsynced.start_sync();
+        let copy = |sector| (sector, Bytes(sector_of(&file.cached, sector).into()));
         file.in_flight = Some(dirty.into_iter().map(copy).collect());
         extent
     }
@@ -410,6 +336,7 @@ impl Disk {
     pub(super) fn complete_sync(&mut self, file: FileId, seq: WriteSeq) {
         let Some(file) = self.files.get_mut(&file) else { return };
         if let Some(batch) = file.in_flight.take() {
+            file.unsynced.complete_sync(&mut file.stable);
             for sector in &batch {
                 write_sector(&mut file.stable, sector);
             }
@@ -419,11 +346,11 @@ impl Disk {
 
     /// Persists the sectors left by falsely acknowledged syncs.
     pub(super) fn flush_drive_cache(&mut self) {
-        for file in self.files.values_mut() {
-            file.drive_cache
-                .drain(..)
-                .flatten()
-                .for_each(|sector| write_sector(&mut file.stable, &sector));
+        for file in self.files.values_mut().filter(|file| !file.drive_cache.is_empty()) {
+            let is_written = file.unsynced.flush_drive_cache(&mut file.stable);
+            for sector in file.drive_cache.drain(..).flatten().filter(|_| !is_written) {
+                write_sector(&mut file.stable, &sector);
+            }
         }
     }
 
@@ -431,6 +358,7 @@ impl Disk {
     pub(super) fn fake_sync(&mut self, file: FileId, seq: WriteSeq) {
         let Some(file) = self.files.get_mut(&file) else { return };
         file.drive_cache.extend(file.in_flight.take());
+        file.unsynced.fake_sync();
         file.synced = file.synced.max(seq);
     }
 
@@ -439,6 +367,7 @@ impl Disk {
     pub(crate) fn fail_sync(&mut self, file: FileId, mode: FailedSync) {
         let Some(file) = self.files.get_mut(&file) else { return };
         let batch = file.in_flight.take().unwrap_or_default();
+        file.unsynced.fail_sync();
         for (sector, _) in batch {
             if mode == FailedSync::ReadAsOld && !file.dirty.contains(&sector) {
                 file.revert(sector);
@@ -467,32 +396,43 @@ impl Disk {
 
     pub(super) fn complete_directory_sync(&mut self, seq: WriteSeq) {
         let in_flight = self.changes_in_flight.take().unwrap_or(0);
-        for change in self.changes.drain(..in_flight as usize) {
-            self.stable_directory.apply(change);
+        for unsynced in self.changes.drain(..in_flight as usize) {
+            self.stable_directory.apply(unsynced.change);
         }
         self.changes_synced = self.changes_synced.max(seq);
-        self.free_unlinked_files();
+        if !self.has_handle {
+            self.free_unlinked_files();
+        }
     }
 
     /// Fails a directory sync. Its changes are lost at the next crash, or at once with `ReadAsOld`.
+    /// Behind a handle they stay unsynced, because its code cannot write a name again as it can a page.
     pub(super) fn fail_directory_sync(&mut self, mode: FailedSync) {
-        if let Some(in_flight) = self.changes_in_flight.take() {
+        if let Some(in_flight) = self.changes_in_flight.take().filter(|_| !self.has_handle) {
             self.changes.drain(..in_flight as usize);
             if mode == FailedSync::ReadAsOld {
                 self.names.clone_from(&self.stable_directory);
-                self.changes.iter().for_each(|change| self.names.apply(*change));
+                self.changes.iter().for_each(|unsynced| self.names.apply(unsynced.change));
             }
         }
     }
 
     /// Applies a process crash: the page cache survives, and in-flight sectors become dirty again.
     pub(crate) fn crash_process(&mut self) {
+        self.has_kept_cache = self.has_handle;
         self.changes_in_flight = None;
         for file in self.files.values_mut() {
             let in_flight = file.in_flight.take().unwrap_or_default();
-            file.dirty.extend(in_flight.into_iter().map(|(sector, _)| sector));
+            let sector_count = file.cached.len().div_ceil(SECTOR_BYTES) as u32;
+            let sectors = in_flight.into_iter().map(|(sector, _)| sector);
+            file.dirty.extend(sectors.filter(|sector| *sector < sector_count));
             file.dirty.sort_unstable();
+            let version_count = file.dirty.len();
             file.dirty.dedup();
+            file.unsynced.cancel_sync(file.dirty.len() < version_count);
+        }
+        if self.has_handle {
+            self.free_unlinked_files();
         }
     }
 
@@ -506,7 +446,7 @@ impl Disk {
         files.retain(|&file, _| {
             let is_listed = |names: &Directory| names.0.iter().any(|&(_, named)| named == file);
             let is_pending =
-                |change: &DirectoryChange| matches!(change, DirectoryChange::Bind(_, f) if *f == file);
+                |it: &UnsyncedName| matches!(it.change, DirectoryChange::Bind(_, f) if f == file);
             is_listed(names) || is_listed(stable_names) || changes.iter().any(is_pending)
         });
     }
@@ -525,42 +465,6 @@ impl Disk {
     pub(crate) fn dirty_files(&self) -> impl Iterator<Item = FileName> {
         let dirty = self.names.0.iter().filter(|&&(_, file)| !self.file(file).dirty.is_empty());
         dirty.map(|&(name, _)| name)
-    }
-
-    /// Applies a power failure, keeping the stable data and `survivors`.
-    pub(crate) fn crash(&mut self, survivors: SurvivingFileData) -> FileCrashCounts {
-        let mut counts = FileCrashCounts::default();
-        let mut index = 0;
-        for file in self.files.values_mut() {
-            file.crash(&mut counts, || {
-                index += 1;
-                survivors.keeps_sector(index - 1)
-            });
-        }
-        let changes = std::mem::take(&mut self.changes);
-        counts.changes_kept = survivors.directory_changes.min(changes.len() as u32);
-        counts.changes_lost = changes.len() as u32 - counts.changes_kept;
-        for change in changes.into_iter().take(counts.changes_kept as usize) {
-            self.stable_directory.apply(change);
-        }
-        self.names.clone_from(&self.stable_directory);
-        (self.changes_in_flight, self.changed, self.changes_synced) = (None, 0, 0);
-        self.free_unlinked_files();
-        self.renumber_files();
-        counts
-    }
-
-    /// Renumbers the files in name order, so that disks with equal content compare equal. After a
-    /// crash no job refers to the old ids.
-    fn renumber_files(&mut self) {
-        let mut files = Table::new();
-        for (nth, (_, named)) in (1..).zip(&mut self.stable_directory.0) {
-            let file = self.files.remove(named).expect("a file has one name");
-            *named = FileId(nth);
-            files.insert(*named, file);
-        }
-        self.names.clone_from(&self.stable_directory);
-        (self.last_file, self.files) = (FileId(files.len() as u32), files);
     }
 
     /// Drops the page cache, exposing the stable data and any corruption. This is needed even if
@@ -613,17 +517,19 @@ impl Disk {
 }
 
 /// Writes a sector to stable storage, extending the file if needed.
-fn write_sector(stable: &mut Vec<u8>, (sector, bytes): &(u32, Sector)) {
-    let start = *sector as usize * SECTOR_BYTES;
-    let end = start + bytes.0.len();
-    if stable.len() < end {
-        stable.resize(end, 0);
-    }
-    stable[start..end].copy_from_slice(&bytes.0);
+fn write_sector(stable: &mut Vec<u8>, (sector, bytes): &(u32, Bytes)) {
+    write_bytes(stable, *sector as usize * SECTOR_BYTES, &bytes.0);
 }
 
-#[cfg(test)]
-mod tests;
+/// Copies bytes into a file's content. A gap before them is filled with zeros.
+fn write_bytes(content: &mut Vec<u8>, start: usize, bytes: &[u8]) {
+    if content.len() < start {
+        content.resize(start, 0);
+    }
+    let (inside, beyond) = bytes.split_at(bytes.len().min(content.len() - start));
+    content[start..start + inside.len()].copy_from_slice(inside);
+    content.extend_from_slice(beyond);
+}
 
 fn sector_of(bytes: &[u8], sector: u32) -> &[u8] {
     let start = sector as usize * SECTOR_BYTES;
@@ -637,37 +543,34 @@ fn count_runs(sectors: &[u32]) -> u32 {
 }
 
 impl File {
+    /// Marks sectors as dirty. Returns whether one of them already was.
+    fn mark_dirty(&mut self, sectors: Range<u32>) -> bool {
+        let start = self.dirty.partition_point(|dirty| *dirty < sectors.start);
+        let end = self.dirty.partition_point(|dirty| *dirty < sectors.end);
+        if end - start < sectors.len() {
+            self.dirty.splice(start..end, sectors);
+        }
+        start < end
+    }
+
     /// Reverts a cached sector to its stable content, which may shorten the file.
     fn revert(&mut self, sector: u32) {
         let start = sector as usize * SECTOR_BYTES;
         let end = self.cached.len().min(start + SECTOR_BYTES);
+        if end <= start {
+            return; // The file was truncated during the sync.
+        }
         let old = self.stable.get(start..).unwrap_or_default();
         let old = &old[..old.len().min(end - start)];
-        if end == self.cached.len() && !self.dirty.iter().any(|&dirty| sector < dirty) {
+        let is_last = end == self.cached.len() && !self.dirty.iter().any(|&dirty| sector < dirty);
+        if is_last && !self.unsynced.changes_length() {
             self.cached.truncate(start + old.len());
         } else {
             self.cached[start + old.len()..end].fill(0);
         }
         self.cached[start..start + old.len()].copy_from_slice(old);
     }
-
-    fn crash(&mut self, counts: &mut FileCrashCounts, mut keeps: impl FnMut() -> bool) {
-        let copy = |sector| (sector, Sector(sector_of(&self.cached, sector).into()));
-        let cached: SectorBatch = self.dirty.drain(..).map(copy).collect();
-        let faked_batches = self.drive_cache.len();
-        let batches = self.drive_cache.drain(..).chain(self.in_flight.take()).chain([cached]);
-        for (nth, batch) in batches.enumerate() {
-            for sector in &batch {
-                if keeps() {
-                    write_sector(&mut self.stable, sector);
-                    counts.kept += 1;
-                } else {
-                    counts.lost += 1;
-                    counts.lost_acknowledged += u32::from(nth < faked_batches);
-                }
-            }
-        }
-        self.cached.clone_from(&self.stable);
-        (self.written, self.synced) = (0, 0);
-    }
 }
+
+#[cfg(test)]
+mod tests;

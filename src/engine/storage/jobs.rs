@@ -8,17 +8,14 @@
 
 use super::{
     device::{FileEffect, SyncTarget},
-    disk::{FileName, SECTOR_BYTES, SurvivingFileData, TransferExtent},
+    disk::{FileName, SECTOR_BYTES, TransferExtent},
+    outcome::FileChange,
 };
 use crate::{
     base::{digest::digest, draws::below},
     engine::{
-        faults::{
-            DiskFault, SurvivingData,
-            injection::MessageFaults,
-            pending::PendingCrash,
-            script::{DelaySource, ScriptFallback},
-        },
+        faults::{DiskFault, injection::MessageFaults, script::DelaySource},
+        observe::trace::details::EntryDetails,
         prelude::*,
         sim::{deferred_effect::WaitScope, effects::HandlerFlow, node::PAUSED},
     },
@@ -126,6 +123,7 @@ impl Core {
         self.trace_file_event(node, TraceKind::Read, u16::MAX, || name.to_string());
         let bytes = first * SECTOR_BYTES as u32..(first + sectors) * SECTOR_BYTES as u32;
         for rule in self.storage(node).disk_mut().expose_bit_flips(file, bytes) {
+            self.storage(node).calls.damaged_by = Some(rule);
             self.count_fault_effect(rule);
         }
         let job = self.storage(node).device_mut().start_read();
@@ -199,25 +197,44 @@ impl Core {
     /// Performs a non-blocking file operation. A write that needs space on a full disk crashes the
     /// node; a protocol can check for space first.
     pub(crate) fn apply_file_effect(&mut self, node: NodeId, effect: FileEffect) -> HandlerFlow {
-        let endpoint = node.into();
-        let content = digest(&effect).fold.short();
-        self.trace_event(TraceKind::FileWrite, (endpoint, endpoint), u16::MAX, content, || {
-            effect.to_string()
-        });
-        match effect {
-            FileEffect::Write(name, offset, bytes) => {
-                let end = offset + bytes.len() as u32;
-                let grows = self.storage(node).disk().length(name).unwrap_or(0) < end;
-                if grows && !self.has_room(node) {
-                    return self.fail_write(node);
-                }
-                self.storage(node).disk_mut().write(name, offset, &bytes);
+        self.trace_file_effect(node, &effect);
+        if let FileEffect::Write(name, offset, bytes) = &effect {
+            let end = offset + bytes.len() as u32;
+            let grows = self.storage(node).disk().length(*name).unwrap_or(0) < end;
+            if grows && !self.has_room(node) {
+                return self.fail_write(node);
             }
-            FileEffect::Create(name) => _ = self.storage(node).disk_mut().create(name),
-            FileEffect::Rename(from, to) => self.storage(node).disk_mut().rename(from, to),
-            FileEffect::Remove(name) => self.storage(node).disk_mut().remove(name),
         }
+        let stamp = self.stamp();
+        self.storage(node).disk_mut().apply(&effect, stamp);
         HandlerFlow::Continue
+    }
+
+    /// The effect must not have been applied yet.
+    pub(super) fn trace_file_effect(&mut self, node: NodeId, effect: &FileEffect) {
+        let ends = (node.into(), node.into());
+        let content = digest(effect).fold.short();
+        self.trace_event(TraceKind::FileWrite, ends, u16::MAX, content, || effect.to_string());
+        if !self.observer.is_recording() {
+            return;
+        }
+        let write = |file, start: u32, bytes: &[u8]| FileChange::Write {
+            file,
+            range: start..start + bytes.len() as u32,
+            name: None,
+        };
+        let change = match *effect {
+            FileEffect::Create(name) => FileChange::Create(name),
+            FileEffect::Write(name, offset, ref bytes) => write(name, offset, bytes),
+            FileEffect::WriteOpen(file, offset, ref bytes) => write(file.name, offset, &bytes.0),
+            FileEffect::SetLength(file, to) => {
+                let from = self.storage(node).disk().open_length(file.id).unwrap_or(0);
+                FileChange::Length { file: file.name, from, to }
+            }
+            FileEffect::Rename(from, to) => FileChange::Rename(from, to),
+            FileEffect::Remove(name) => FileChange::Remove(name),
+        };
+        self.trace_details(|| EntryDetails::File(Box::new(change)));
     }
 
     #[cold]
@@ -225,16 +242,7 @@ impl Core {
         let now = self.now();
         let (until, rule) =
             self.storage(node).device().full_until(now).expect("only a full disk rejects a write");
-        let crash = PendingCrash {
-            rule,
-            effects_left: 0,
-            at_end: true,
-            surviving: SurvivingData::default(),
-            injection_key: 0,
-            handler: None,
-            downtime: (until < Time::MAX).then(|| until.saturating_since(now)),
-            mode: CrashMode::KeepCache,
-        };
+        let crash = self.process_crash_until(until, rule);
         self.runtime(node).set_pending_crash(Some(crash));
         HandlerFlow::Crash
     }
@@ -277,43 +285,6 @@ impl Core {
         DiskFault::Rots { file: file.clone(), sector }
     }
 
-    /// Applies a power failure to the files. Returns the surviving unsynced data, if any was at
-    /// risk.
-    pub(crate) fn crash_files(
-        &mut self,
-        node: NodeId,
-        surviving: SurvivingData,
-        random: [u64; 3],
-    ) -> Option<SurvivingFileData> {
-        let disk = self.storage(node).disk_mut();
-        let (sectors, directory_changes) = disk.unsynced();
-        if (sectors, directory_changes) == (0, 0) {
-            disk.crash(SurvivingFileData::default());
-            self.storage(node).device_mut().set_faked_by(None);
-            return None;
-        }
-        let fault_free = self.setup.script.otherwise == ScriptFallback::Calm;
-        let drawn = match self.choose_surviving_sectors(sectors, directory_changes) {
-            Some(chosen) => chosen,
-            None if fault_free => SurvivingFileData::default(),
-            None => SurvivingFileData::draw(random, sectors, directory_changes),
-        };
-        let survivors = SurvivingFileData {
-            sectors: surviving.sectors.unwrap_or(drawn.sectors),
-            directory_changes: surviving.names.unwrap_or(drawn.directory_changes),
-        };
-        let counts_after_crash = self.storage(node).disk_mut().crash(survivors);
-        let counts = &mut self.observer.counters_mut().disk;
-        counts.sectors_lost += u64::from(counts_after_crash.lost);
-        counts.sectors_kept += u64::from(counts_after_crash.kept);
-        counts.names_lost += u64::from(counts_after_crash.changes_lost);
-        if counts_after_crash.lost_acknowledged > 0 {
-            self.count_fake_sync_loss(node);
-        }
-        self.storage(node).device_mut().set_faked_by(None);
-        Some(survivors)
-    }
-
     /// Records that a crash lost data which the disk had falsely acknowledged as synced, and
     /// attributes the loss to its fault rule.
     pub(crate) fn count_fake_sync_loss(&mut self, node: NodeId) {
@@ -339,7 +310,7 @@ impl Core {
         self.cause = self.trace_file_event(node, TraceKind::Synced, u16::MAX, || target);
     }
 
-    fn trace_file_event(
+    pub(super) fn trace_file_event(
         &mut self,
         node: NodeId,
         kind: TraceKind,

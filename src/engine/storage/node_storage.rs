@@ -9,6 +9,7 @@
 //! schedules each job's completion, and counts the effects of the fault rules returned here.
 
 use super::{
+    calls::CallState,
     device::{DiskDevice, FailedSync},
     disk::Disk,
     log::{Log, WriteMode},
@@ -40,6 +41,9 @@ pub(crate) struct NodeStorage {
     /// The active disk stall's end time and the fault rule that injected it.
     stall: Option<(Time, u16)>,
     sync_failure: Option<PendingSyncFailure>,
+    /// The fault rule and the injection key of a crash that interrupts the sync in flight.
+    crash_in_sync: Option<(u16, u64)>,
+    pub(crate) calls: CallState,
     /// The number of times the disk was wiped.
     wipes: u16,
 }
@@ -54,6 +58,8 @@ impl NodeStorage {
             last_forced: ForcedRecord::default(),
             stall: None,
             sync_failure: None,
+            crash_in_sync: None,
+            calls: CallState::default(),
             wipes: 0,
         }
     }
@@ -62,6 +68,8 @@ impl NodeStorage {
         self.log.clear();
         self.disk.clear();
         self.device = DiskDevice::default();
+        self.crash_in_sync = None;
+        self.calls = CallState::default();
         (self.is_flushing, self.stall, self.sync_failure, self.wipes) = (false, None, None, 0);
     }
 
@@ -100,6 +108,12 @@ impl NodeStorage {
     pub(crate) fn append_forced(&mut self, record: RecordSlot, forced: ForcedRecord) -> Lsn {
         self.last_forced = forced;
         self.log.append(record, WriteMode::Forced, forced.event)
+    }
+
+    /// Appends a record to a log that has only such records, and makes it durable.
+    pub(crate) fn append_durable(&mut self, record: RecordSlot, event: EventId) {
+        let position = self.log.append(record, WriteMode::Unforced, event);
+        self.log.mark_durable(position);
     }
 
     /// Starts a flush of the whole log. Returns its job and the latest forced record, or `None` if
@@ -154,6 +168,7 @@ impl NodeStorage {
             AsyncJob::File(file, position) => {
                 let misdirected_by = self.device.take_misdirection(|| self.disk.misdirect(file));
                 self.disk.complete_sync(file, position);
+                self.calls.damaged_by = misdirected_by.or(self.calls.damaged_by);
                 return misdirected_by;
             }
             AsyncJob::Directory(position) => self.disk.complete_directory_sync(position),
@@ -194,6 +209,27 @@ impl NodeStorage {
     /// Makes the next force or sync fail.
     pub(crate) fn inject_sync_failure(&mut self, failure: PendingSyncFailure) {
         self.sync_failure = Some(failure);
+        self.calls.syncs_before_failure = None;
+    }
+
+    pub(crate) fn pending_sync_failure(&self) -> Option<PendingSyncFailure> {
+        self.sync_failure
+    }
+
+    /// Returns whether the sync in flight would fail if it ended now.
+    pub(crate) fn may_fail_sync(&self) -> bool {
+        self.calls.is_sync_failing.unwrap_or(self.has_sync_failure())
+    }
+
+    /// Makes a crash interrupt the force or sync that is starting.
+    pub(crate) fn inject_crash_in_sync(&mut self, rule: u16, injection_key: u64) {
+        self.crash_in_sync = Some((rule, injection_key));
+    }
+
+    /// Takes that crash, unless the job is a read.
+    #[inline]
+    pub(crate) fn take_crash_in_sync(&mut self, job: AsyncJob) -> Option<(u16, u64)> {
+        self.crash_in_sync.take_if(|_| !matches!(job, AsyncJob::Read(_)))
     }
 
     pub(crate) fn has_sync_failure(&self) -> bool {
@@ -232,6 +268,8 @@ impl NodeStorage {
     /// Abandons the jobs of a crashed process.
     pub(crate) fn drop_queued_work(&mut self, now: Time) {
         self.is_flushing = false;
+        self.crash_in_sync = None;
+        self.calls.end_process();
         self.device.drop_queued_work(now);
     }
 
@@ -250,6 +288,7 @@ impl NodeStorage {
     pub(crate) fn wipe(&mut self) {
         self.log.wipe();
         self.disk.clear();
+        self.calls.damaged_by = None;
         self.wipes += 1;
     }
 

@@ -14,15 +14,13 @@
 //! Limits: a timed capture retains every sent message, because the explorer's message set only
 //! grows.
 
-use super::{SurvivingFiles, clock_bounds::TimeBound};
+use super::{ExploredImage, SurvivingFiles, clock_bounds::TimeBound};
 use crate::{
     base::{
         digest::{StableHasher, digest},
         table::Table,
     },
-    engine::{
-        api::context::Delay, prelude::*, sim::event::Envelope, storage::disk::SurvivingFileData,
-    },
+    engine::{api::context::Delay, prelude::*, sim::event::Envelope},
 };
 use std::collections::{BTreeSet, VecDeque};
 
@@ -56,6 +54,9 @@ pub(crate) struct UntimedCapture {
     pub(crate) time_bound: TimeBound,
     /// The unsynced file data that survived a crash.
     pub(crate) surviving_files: Option<SurvivingFiles>,
+    pub(crate) image: ExploredImage,
+    /// Whether a crash had too many images to try all.
+    pub(crate) has_omitted_images: bool,
 }
 
 /// An active timer and the bounds of its delay.
@@ -133,7 +134,7 @@ impl Core {
         self.payloads.digest(Payload::Timer(timer)).fold.end()
     }
 
-    pub(super) fn untimed_capture(&mut self) -> Option<&mut UntimedCapture> {
+    pub(crate) fn untimed_capture(&mut self) -> Option<&mut UntimedCapture> {
         match self.capture.as_deref_mut() {
             Some(EffectCapture::Untimed(untimed)) => Some(untimed),
             _ => None,
@@ -248,24 +249,5 @@ impl Core {
     pub(crate) fn choose_surviving_records(&mut self, node: NodeId) -> Option<u32> {
         let tail = self.storage(node).log().unsynced_len();
         self.choose_branch(u64::from(tail) + 1).map(|kept| kept as u32)
-    }
-
-    /// Returns the model checker's choice of the unsynced sectors and directory changes that
-    /// survive a crash.
-    #[cold]
-    pub(crate) fn choose_surviving_sectors(
-        &mut self,
-        all: u32,
-        names: u32,
-    ) -> Option<SurvivingFileData> {
-        self.untimed_capture()?;
-        let bits = (0..all.min(64)).map(|index| self.choose_branch(2).unwrap_or(0) << index);
-        let sectors = bits.fold(0, |all, one| all | one);
-        let sectors_all = all;
-        let names_all = names;
-        let names = self.choose_branch(u64::from(names) + 1).unwrap_or(0) as u32;
-        let files = SurvivingFiles { sectors, sectors_all, names, names_all };
-        self.untimed_capture()?.surviving_files = Some(files);
-        Some(SurvivingFileData { sectors, directory_changes: names })
     }
 }

@@ -33,6 +33,17 @@ pub(crate) struct TypedWorld<P: Protocol> {
     pub(super) world: World<P>,
     pub(super) snapshots: Vec<P>,
     pub(super) compares_skipped_fields: bool,
+    pub(super) has_panicked: bool,
+}
+
+/// After a panic, a snapshot may share a poisoned lock with the node; see `sim/wreckage.rs`.
+impl<P: Protocol> Drop for TypedWorld<P> {
+    fn drop(&mut self) {
+        let snapshots = std::mem::take(&mut self.snapshots);
+        if self.has_panicked || self.world.wreckage.is_some() {
+            std::mem::forget(snapshots);
+        }
+    }
 }
 
 /// Includes the `Debug` text, which has the fields that `Serialize` skips.
@@ -52,6 +63,8 @@ impl<P: Protocol> ErasedWorld for TypedWorld<P> {
         size_of::<P>()
     }
     fn load(&mut self, node: NodeId, at: LocalStateId) {
+        self.has_panicked |= self.world.wreckage.is_some();
+        self.world.clear_wreckage();
         self.world.states[usize::from(node.0)].clone_from(&self.snapshots[at.0 as usize]);
     }
     fn state_key(&self, node: NodeId) -> u128 {

@@ -12,9 +12,9 @@
 //! This file is long because loading and capturing a state must mirror each other.
 
 use super::{
-    Coverage, DiskActivity, HandlerCrashPoint, HandlerKey, InvariantCheck, LocalState,
-    LocalStateId, MessageId, MessageInfo, NodeInput, NodeTransition, NotExplorable, TimerOrder,
-    TransitionId, UntimedDriver, UntimedOptions, ViewId,
+    Coverage, DiskActivity, ExploredImage, HandlerCrashPoint, HandlerKey, InvariantCheck,
+    LocalState, LocalStateId, MessageId, MessageInfo, NodeInput, NodeTransition, NotExplorable,
+    TimerOrder, TransitionId, UntimedDriver, UntimedOptions, ViewId,
     capture::{ActiveTimer, EffectCapture, UntimedCapture, hash_u128},
     clock_bounds::TimeBound,
     erased_world::{ErasedWorld, TypedWorld},
@@ -26,8 +26,7 @@ use crate::{
         clients::retry_policy::ClientPolicy,
         events::facts::Facts,
         faults::{
-            CrashPoint, FaultDuration, FaultRule, FaultTarget, SurvivingData,
-            pending::PendingCrash, script::Script,
+            CrashPoint, FaultDuration, FaultRule, FaultTarget, SurvivingData, pending::PendingCrash,
         },
         observe::trace::{Recording, TraceEntry},
         prelude::*,
@@ -58,6 +57,9 @@ pub(crate) struct NodeStepper {
     /// For each transition, the views that invariants see, and whether it sets a timer.
     views: Vec<Vec<ViewId>>,
     sets_timer: Vec<bool>,
+    /// The images of the transitions that have one, in the order of their ids.
+    images: Table<TransitionId, ExploredImage>,
+    has_omitted_images: bool,
     /// For each view, the first with the same records.
     records_views: Vec<ViewId>,
     ignores_silent_records: bool,
@@ -92,6 +94,7 @@ struct HandlerRun {
     transition: NodeTransition,
     views: Vec<ViewId>,
     sets_timer: bool,
+    image: ExploredImage,
 }
 
 impl HandlerRun {
@@ -115,7 +118,12 @@ impl NodeStepper {
         let world =
             World::<P>::with_slots(config, without_time(setup), catalog, SlotPolicy::Retained);
         let hooks = world.core.payloads.monitor.as_ref().map(|monitor| monitor.hooks);
-        let typed = TypedWorld { world, snapshots: Vec::new(), compares_skipped_fields: false };
+        let typed = TypedWorld {
+            world,
+            snapshots: Vec::new(),
+            has_panicked: false,
+            compares_skipped_fields: false,
+        };
         let erased = match hooks {
             Some(hooks) => (hooks.explore)(typed),
             None => Box::new(typed),
@@ -139,6 +147,8 @@ impl NodeStepper {
             transitions: Vec::new(),
             views: Vec::new(),
             sets_timer: Vec::new(),
+            images: Table::new(),
+            has_omitted_images: false,
             records_views: Vec::new(),
             ignores_silent_records: false,
             coverage: Coverage::default(),
@@ -242,6 +252,8 @@ impl NodeStepper {
         let kept = counts.records_kept as u32;
         let lost = counts.records_lost as u32;
         let files = self.untimed_capture().surviving_files.take();
+        let image = std::mem::take(&mut self.untimed_capture().image);
+        self.has_omitted_images |= self.untimed_capture().has_omitted_images;
         let readings = std::mem::take(&mut self.untimed_capture().clock_branches);
         let TimeBound { at: earliest, was_used, has_deadline } = self.untimed_capture().time_bound;
         let earliest = was_used.then_some(earliest);
@@ -257,6 +269,7 @@ impl NodeStepper {
             crashed,
             views,
             sets_timer: has_deadline,
+            image,
             transition: NodeTransition {
                 next,
                 sent,
@@ -355,6 +368,7 @@ impl NodeStepper {
         let records = runtime.storage.log().entries().count() + runtime.deferred.len();
         self.state_bytes += size_of::<(StateEntry, NodeRuntime)>()
             + 2 * self.world.save(node)
+            + 2 * runtime.storage.disk().total_bytes() as usize
             + records * RECORD_BYTES;
         let view = self.world.invariants().map_or_else(ViewId::default, |it| it.view_of(id));
         let uninterrupted = Table::new();
@@ -432,7 +446,10 @@ impl NodeStepper {
 
     fn store_transitions(&mut self, runs: Vec<HandlerRun>) -> Range<u32> {
         let start = self.transitions.len() as u32;
-        for HandlerRun { transition, views, sets_timer, .. } in runs {
+        for HandlerRun { transition, views, sets_timer, image, .. } in runs {
+            if transition.files.is_some() {
+                self.images.insert(TransitionId(self.transitions.len() as u32), image);
+            }
             self.transitions.push(transition);
             self.views.push(views);
             self.sets_timer.push(sets_timer);
@@ -502,7 +519,7 @@ fn without_time(setup: &RunSetup) -> Arc<RunSetup> {
         rules: std::iter::once(explored_crash_rule()).chain(jumps).collect(),
         service: Vec::new(),
         heal_at: None,
-        script: Script::default(),
+        script: setup.script.without_decisions(),
         manners: ClientPolicy::default(),
         ..setup.clone()
     };
@@ -649,7 +666,13 @@ impl UntimedDriver for NodeStepper {
             script.push((chosen, reached[script.len()].1));
             self.world.core_mut().observer.trace_mut().reset(Seed(0), Recording::Full);
         }
-        let entries = self.world.core_mut().observer.trace_mut().take_entries();
+        let trace = self.world.core_mut().observer.trace_mut();
+        let mut entries = trace.take_entries();
+        for entry in &mut entries {
+            if let Some(crash) = trace.details().file_crash(entry.event) {
+                entry.text = crash.describe();
+            }
+        }
         self.world.core_mut().observer.trace_mut().reset(Seed(0), Recording::HashOnly);
         entries
     }
@@ -681,6 +704,14 @@ impl UntimedDriver for NodeStepper {
     fn ignore_silent_records(&mut self) {
         assert!(self.states.is_empty(), "all keys are computed in one way");
         self.ignores_silent_records = true;
+    }
+
+    fn image(&self, transition: TransitionId) -> ExploredImage {
+        self.images.get(&transition).cloned().unwrap_or_default()
+    }
+
+    fn has_omitted_images(&self) -> bool {
+        self.has_omitted_images
     }
 
     fn compare_skipped_fields(&mut self) {

@@ -71,6 +71,8 @@ struct Header {
     exercised: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reading_clocks: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_omitted_images: bool,
 }
 
 impl Frontier {
@@ -100,6 +102,7 @@ impl Frontier {
             reads_clocks: coverage.reads_clocks,
             exercised: exercised.iter().map(|name| (*name).to_owned()).collect(),
             reading_clocks: reading_clocks.iter().map(|name| (*name).to_owned()).collect(),
+            has_omitted_images: self.coverage.has_omitted_images,
         };
         let mut to = Crc32cWriter::new(to);
         writeln!(to, "{}", serde_json::to_string(&header)?)?;
@@ -167,6 +170,7 @@ impl Header {
     /// Restores the coverage. Returns `None` if the plan lacks a saved role or property.
     fn restore_coverage(&self, plan: &Plan) -> Option<ExplorationCoverage> {
         let mut reached = ExplorationCoverage::default();
+        reached.has_omitted_images = self.has_omitted_images;
         for (role, event, effects_max, crash_points) in &self.handlers {
             let role = plan.catalog.roles.iter().find(|known| *known == role)?;
             let mut tested =

@@ -12,6 +12,7 @@ use crate::{
     base::ids::{NodeId, OpId},
     engine::{
         events::operations::{Answer, HistoryEntry},
+        storage::images::KeptWrite,
         untimed::{DiskActivity, HandlerCrashPoint, NodeInput, SurvivingFiles},
     },
     explore::{model::Path, prelude::*},
@@ -75,6 +76,17 @@ impl WorldModel {
         self.steps(path).iter().map(|(state, step)| self.action(state, *step)).collect()
     }
 
+    /// Returns, for each of those actions, the writes that its crash keeps.
+    pub(crate) fn kept_writes(&self, path: &Path) -> Vec<Vec<KeptWrite>> {
+        let kept = |(_, step): (WorldState, WorldTransition)| match step {
+            WorldTransition::Node { outcome_id, .. } => {
+                self.cache.borrow().untimed.image(outcome_id).kept
+            }
+            _ => Vec::new(),
+        };
+        self.steps(path).into_iter().map(kept).collect()
+    }
+
     /// Returns the step with this ordinal.
     pub(super) fn transition_at(&self, state: &WorldState, ordinal: Ordinal) -> WorldTransition {
         let mut step = None;
@@ -107,18 +119,16 @@ impl WorldModel {
         PathAction { what: event, cut: None, kept: 0, files: None, choices: Vec::new() }
     }
 
-    fn node_action(
+    pub(super) fn path_event(
         &self,
         state: &WorldState,
         node: NodeId,
         stimulus: NodeInput,
-        outcome_id: TransitionId,
-    ) -> PathAction {
+    ) -> PathEvent {
         let cache = self.cache.borrow();
-        let outcome = cache.untimed.outcome(outcome_id);
         let at = state.nodes[usize::from(node.0)];
         let is_reading = cache.untimed.situation(at).disk == DiskActivity::Reading;
-        let event = match stimulus {
+        match stimulus {
             NodeInput::Boot => PathEvent::Boot(node),
             NodeInput::Deliver(message) | NodeInput::Local(message) => {
                 let message = cache.untimed.message(message);
@@ -132,7 +142,19 @@ impl WorldModel {
             NodeInput::Durable if is_reading => PathEvent::Read(node),
             NodeInput::Durable => PathEvent::Durable(node),
             NodeInput::Crash => PathEvent::Crash(node),
-        };
+        }
+    }
+
+    fn node_action(
+        &self,
+        state: &WorldState,
+        node: NodeId,
+        stimulus: NodeInput,
+        outcome_id: TransitionId,
+    ) -> PathAction {
+        let cache = self.cache.borrow();
+        let outcome = cache.untimed.outcome(outcome_id);
+        let event = self.path_event(state, node, stimulus);
         let crash_after = match outcome.cut {
             HandlerCrashPoint::Nowhere => None,
             HandlerCrashPoint::After(effects) => Some(u32::from(effects)),
@@ -141,9 +163,7 @@ impl WorldModel {
         // changes. They are not choices of the protocol.
         let mut choices = outcome.branches.clone();
         let tail = usize::from(outcome.kept + outcome.lost > 0);
-        let files = outcome.files.map_or(0, |files| {
-            files.sectors_all.min(64) as usize + usize::from(files.names_all > 0)
-        });
+        let files = cache.untimed.image(outcome_id).branch_count;
         choices.truncate(choices.len() - tail - files);
         let readings = outcome.readings.iter().rev().map(|index| *index as usize);
         readings.for_each(|index| _ = choices.remove(index));

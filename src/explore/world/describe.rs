@@ -13,7 +13,7 @@ use crate::{
     engine::{
         events::operations::Answer,
         observe::trace::{TraceEntry, TraceKind},
-        untimed::{HandlerCrashPoint, NodeInput, SurvivingFiles},
+        untimed::{HandlerCrashPoint, NodeInput},
     },
     explore::prelude::*,
 };
@@ -60,18 +60,16 @@ impl WorldModel {
         }
     }
 
-    fn describe_node_step(
+    pub(super) fn describe_input(
         &self,
         state: &WorldState,
         node: NodeId,
         stimulus: NodeInput,
-        outcome_id: TransitionId,
     ) -> String {
-        let cache = &mut *self.cache.borrow_mut();
+        let cache = self.cache.borrow();
         let at = state.nodes[usize::from(node.0)];
         let name = self.catalog.node(node);
-        let outcome = cache.untimed.outcome(outcome_id).clone();
-        let mut description = match stimulus {
+        match stimulus {
             NodeInput::Boot => format!("{name} restarts and replays its log"),
             NodeInput::Deliver(message) | NodeInput::Local(message) => {
                 let message = cache.untimed.message(message);
@@ -83,7 +81,20 @@ impl WorldModel {
             }
             NodeInput::Durable => format!("the disk write of {name} completes"),
             NodeInput::Crash => format!("{name} crashes"),
-        };
+        }
+    }
+
+    fn describe_node_step(
+        &self,
+        state: &WorldState,
+        node: NodeId,
+        stimulus: NodeInput,
+        outcome_id: TransitionId,
+    ) -> String {
+        let mut description = self.describe_input(state, node, stimulus);
+        let cache = &mut *self.cache.borrow_mut();
+        let at = state.nodes[usize::from(node.0)];
+        let outcome = cache.untimed.outcome(outcome_id).clone();
         match outcome.cut {
             HandlerCrashPoint::Nowhere => {}
             HandlerCrashPoint::After(0) => {
@@ -103,20 +114,6 @@ impl WorldModel {
                 description,
                 " ({surviving} of {all} kept)",
                 all = plural(all, "unsynced record")
-            );
-        }
-        if let Some(files) = outcome.files {
-            let surviving: Vec<String> = (0..files.sectors_all.min(64))
-                .filter(|sector| files.sectors >> sector & 1 == 1)
-                .map(|sector| sector.to_string())
-                .collect();
-            let surviving =
-                if surviving.is_empty() { "none".to_owned() } else { surviving.join(", ") };
-            let SurvivingFiles { sectors_all, names, names_all, .. } = files;
-            _ = write!(
-                description,
-                " (unsynced sectors kept, out of {sectors_all}: {surviving}; directory changes \
-                 kept: {names} of {names_all})"
             );
         }
         cache.untimed.begin_at(state.time_lower_bound);
@@ -139,6 +136,7 @@ impl WorldModel {
             TraceKind::Force | TraceKind::Sync => Some(format!("syncs {text}")),
             TraceKind::Write => Some(format!("writes {text}")),
             TraceKind::FileWrite => Some(text.clone()),
+            TraceKind::Crash if !text.is_empty() => Some(format!("its disk {text}")),
             TraceKind::Reply => Some(format!("replies that {text}")),
             _ => None,
         }

@@ -21,6 +21,7 @@ pub(crate) struct ExplorationCoverage {
     pub(crate) exercised: BTreeSet<&'static str>,
     /// The invariants that have read a clock.
     pub(crate) reading_clocks: BTreeSet<&'static str>,
+    pub(crate) has_omitted_images: bool,
     error: Option<ExploreError>,
 }
 
@@ -35,6 +36,7 @@ impl ExplorationCoverage {
         self.coverage.reads_clocks |= other.coverage.reads_clocks;
         self.exercised.extend(other.exercised);
         self.reading_clocks.extend(other.reading_clocks);
+        self.has_omitted_images |= other.has_omitted_images;
         self.error = self.error.or(other.error);
     }
 
@@ -51,6 +53,7 @@ impl WorldModel {
             coverage: cache.untimed.coverage().clone(),
             exercised: cache.monitors.exercised().clone(),
             reading_clocks: BTreeSet::new(),
+            has_omitted_images: cache.untimed.has_omitted_images(),
             error: cache.error,
         };
         if let Some(invariants) = &cache.invariants {

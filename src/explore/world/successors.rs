@@ -196,6 +196,7 @@ impl<'a> SuccessorGenerator<'a> {
             return;
         }
         let at = self.state.nodes[usize::from(node.0)];
+        self.model.latest_input.set(Some((node, stimulus)));
         let outcome_ids = {
             let ModelCache { untimed, error: refused, .. } = &mut *self.model.cache.borrow_mut();
             untimed.begin_at(self.state.time_lower_bound);

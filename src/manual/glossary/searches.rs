@@ -188,6 +188,13 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "crash forcing       c                     b",
     ),
     term(
+        &["crash image", "crash recovery"],
+        "In a matrix: crashes of a node that has files. An image keeps some of the unsynced writes, \
+         whole or torn. `crash recovery` adds a second crash, during the boot that follows the \
+         first (`--recovery`).",
+        "crash image         db              .  X",
+    ),
+    term(
         &["violated in", "seeds to a failure", "first", "also violated"],
         "Columns of `ablate`: the share of seeds that violate the guarded property when the step \
          is omitted, the number of seeds that a search needs to find one, the first such seed, \

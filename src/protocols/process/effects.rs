@@ -20,8 +20,8 @@ use crate::{
 };
 use serde_json::Value;
 
-const EFFECTS: &str =
-    "send reply refuse redirect force write checkpoint set_timer cancel_timer step emit print fail";
+const EFFECTS: &str = "send reply refuse redirect force write checkpoint set_timer cancel_timer step emit \
+     file stop print fail";
 /// The longest delay of a timer: 100 years, which keeps deadlines within 64 bits of nanoseconds.
 const DELAY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -68,6 +68,11 @@ pub(super) fn perform(
         }
         "cancel_timer" => ctx.cancel_timer(timer(manifest, effect)?),
         "step" => _ = ctx.step(step(manifest, &effect.required::<String>("name")?)?),
+        "stop" => {
+            if !ctx.stop_if_disk_has_failed() {
+                return Err("`stop` needs an earlier call that the disk has failed".to_owned());
+            }
+        }
         "emit" => {
             let Event { name, fields } = event(manifest, effect)?;
             ctx.emit_event(name, &fields);

@@ -133,8 +133,12 @@ impl Config {
 
     pub(super) fn bind(&self, context: &mut LoadContext<'_>) -> Option<Self> {
         let span = context.node.name.unwrap_or(context.node.span);
-        let (program, manifest) =
-            Program::greet(context, (Process::NAME, &[]), span, Manifest::parse)?;
+        let (program, manifest) = Program::greet(
+            context,
+            (Process::NAME, &[super::files::FEATURE]),
+            span,
+            Manifest::parse,
+        )?;
         let roles_span = context.node.field(context.text, "roles").map_or(span, |node| node.span);
         let roles = self.settings.roles().into_iter().map(|(role, _)| ("role", role, roles_span));
         let calls = context.calls.iter().map(|call| ("request", call.to.as_str(), call.span));

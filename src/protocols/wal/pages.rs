@@ -210,6 +210,15 @@ impl ByteReader<'_> {
     }
 }
 
+/// Names a write for a story: a frame of the log, a page, or a checkpoint.
+pub(super) fn name_write(file: super::FileName, offset: u32, bytes: &[u8]) -> Option<String> {
+    match file {
+        super::PAGE_FILE => Some(format!("page {}", offset as usize / SECTOR_BYTES)),
+        super::CHECKPOINT_TMP_FILE => Some("the checkpoint".to_owned()),
+        _ => crate::blocks::journal::name_frame(bytes),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

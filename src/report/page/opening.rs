@@ -81,7 +81,8 @@ fn pictures(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfall>
         (None, Some(waterfall)) => waterfall.has_overlap().then(|| waterfall.inline()),
         (None, None) => charts::state_figure(run, plan, story),
     };
-    let layouts = sequence_drawings(run, story).into_iter().chain(state).flatten();
+    let image = charts::crash_image::CrashImage::of(run, story).map(|image| image.inline());
+    let layouts = sequence_drawings(run, story).into_iter().chain(image).chain(state).flatten();
     drawing(&layouts.collect::<String>())
 }
 

@@ -22,7 +22,7 @@ use crate::{
         sim::runner::ConfiguredProtocol,
     },
     scenario::{
-        applicability::{has_raw_files, immunity},
+        applicability::{immunity, may_have_raw_files},
         faults::FaultSpec,
         model::{Clients, Fault, Group, Scenario, TargetNode, TriggerSpec},
         prelude::*,
@@ -85,7 +85,7 @@ impl WarningCollector<'_> {
             self.warnings.push(warning.label("no effect").help(help));
         } else if let FaultSpec::Crash { disk: CrashMode::Keep, .. } | FaultSpec::FailForce { .. } =
             fault.r#do
-            && !has_raw_files(protocol)
+            && !may_have_raw_files(protocol)
         {
             for field in ["sectors", "names"] {
                 self.warn(&format!("{path}.{field}"), "this protocol has no raw files");

@@ -5,11 +5,17 @@
 //! ```
 
 use crate::{
+    base::text::diagnostic::{Diagnostic, Severity},
     engine::{
-        api::protocol::FaultTolerance, faults::FaultBudget as EngineBudget, sim::clock::ClockSkew,
-        storage::device::DiskModel,
+        api::protocol::FaultTolerance,
+        faults::FaultBudget as EngineBudget,
+        sim::clock::ClockSkew,
+        storage::{device::DiskModel, images::CrashModel},
     },
-    scenario::model::{Budget, Clocks, Disk},
+    scenario::{
+        crash_images::CrashImages,
+        model::{Budget, Clocks, Disk, Scenario},
+    },
 };
 
 pub(super) fn geometry(disk: &Disk) -> DiskModel {
@@ -30,5 +36,26 @@ pub(super) fn budget(budget: Budget, tolerance: FaultTolerance) -> EngineBudget 
             amnesia_max: amnesia,
         }),
         Budget::Unlimited => EngineBudget::Unlimited,
+    }
+}
+
+impl super::Loader<'_> {
+    /// Reads the section `crash_images`.
+    pub(super) fn crash_model(
+        &mut self,
+        scenario: &Scenario,
+        warnings: &mut Vec<Diagnostic>,
+    ) -> CrashModel {
+        let images = self.collect_errors(CrashImages::parse(self.text, self.root));
+        let images = images.unwrap_or_default();
+        for diagnostic in images.check(self.text, self.root, &scenario.faults) {
+            match diagnostic.severity {
+                Severity::Error => self.errors.push(diagnostic),
+                Severity::Warning => warnings.push(diagnostic),
+            }
+        }
+        // The loader may still simulate a scenario that has errors.
+        let images = if self.errors.is_empty() { images } else { CrashImages::default() };
+        images.model(self.version())
     }
 }

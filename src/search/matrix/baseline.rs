@@ -23,7 +23,7 @@ use crate::{
         events::{custom::FactDecoder, named::EVENT},
         faults::{
             Swarm,
-            script::{DeliveryOutcome, MessageKey, Script, ScriptFallback},
+            script::{DeliveryOutcome, MessageKey, ScriptFallback},
         },
         network::Link,
         sim::{
@@ -156,13 +156,17 @@ pub(super) fn run(
     seed: Seed,
     recording: Recording,
 ) -> Result<Run, MatrixError> {
-    let plan = Candidate::new(draft).plan(registry, "matrix");
-    // Reload to get the error.
-    let plan = plan.map_or_else(|| reload(registry, &draft.text()), Ok)?;
+    let plan = plan(registry, draft)?;
     Ok(match recording {
         Recording::Full => plan.runner().run(seed, recording),
         Recording::HashOnly => plan.runner().run_with_signals(seed),
     })
+}
+
+pub(super) fn plan(registry: &Registry, draft: &Draft) -> Result<Plan, MatrixError> {
+    let plan = Candidate::new(draft).plan(registry, "matrix");
+    // Reload to get the error.
+    plan.map_or_else(|| reload(registry, &draft.text()), Ok)
 }
 
 fn reload(registry: &Registry, text: &str) -> Result<Plan, MatrixError> {
@@ -182,7 +186,7 @@ fn baseline_setup(setup: &RunSetup) -> RunSetup {
         force: constant_median(&setup.force),
         clocks: ClockSkew::default(),
         service: setup.service.iter().map(baseline_service).collect(),
-        script: Script::default(),
+        script: setup.script.without_decisions(),
         rules: Vec::new(),
         swarm: Swarm::Off,
         ties: TieBreak::Insertion,

@@ -145,7 +145,7 @@ impl<'a> FaultGenerator<'a> {
         let line =
             MessageLine { from: from.clone(), to, label, topic: topic.0, nth, fate: delivery };
         let row = Row { kind, of: from };
-        Marked { id, row, column: sent.event, faults: Vec::new(), messages: vec![line] }
+        Marked { id, row, column: sent.event, messages: vec![line], ..Marked::none() }
     }
 
     /// Returns every handler invocation of the baseline.
@@ -211,15 +211,22 @@ impl<'a> FaultGenerator<'a> {
             r#do: self.crash_action(TargetNode::Actor, keeps, restart),
         };
         let row = Row { kind, of: self.node_name(handler.node) };
-        Marked { id, row, column: handler.event, faults: vec![fault], messages: Vec::new() }
+        Marked { id, row, column: handler.event, faults: vec![fault], ..Marked::none() }
     }
 
-    fn crash_action(&self, node: TargetNode, keeps: u32, restart: RestartMode) -> FaultSpec {
+    pub(super) fn crash_action(
+        &self,
+        node: TargetNode,
+        keeps: u32,
+        restart: RestartMode,
+    ) -> FaultSpec {
         let down = match restart {
             RestartMode::Later => DurationSpec::Between(self.durations.late, self.durations.late),
             RestartMode::Never => DurationSpec::Between(LONG_DOWNTIME, LONG_DOWNTIME),
         };
-        let crash_point = CrashPoint::Boundary;
+        // The trigger of a crash at the node's own event already says where it cuts.
+        let is_own = matches!(node, TargetNode::Actor);
+        let crash_point = if is_own { CrashPoint::default() } else { CrashPoint::Boundary };
         let keeps = Some(keeps);
         let sectors = None;
         let names = None;
@@ -279,7 +286,7 @@ impl<'a> FaultGenerator<'a> {
         let r#do = self.crash_action(TargetNode::Node(name.clone()), keeps, restart);
         let fault = Fault { id: "crash".to_owned(), when: TriggerSpec::At(at), r#do };
         let row = Row { kind, of: name };
-        Marked { id, row, column: force, faults: vec![fault], messages: Vec::new() }
+        Marked { id, row, column: force, faults: vec![fault], ..Marked::none() }
     }
 
     /// Returns a partition fault for every split of the nodes into two groups, every direction
@@ -330,7 +337,7 @@ impl<'a> FaultGenerator<'a> {
         let when = TriggerSpec::After { event: event.clone(), nth: 1, node, peer, topic };
         let fault = Fault { id: kind.to_owned(), when, r#do };
         let row = Row { kind, of: side_name };
-        Marked { id, row, column: *column, faults: vec![fault], messages: Vec::new() }
+        Marked { id, row, column: *column, faults: vec![fault], ..Marked::none() }
     }
 
     /// Returns the first occurrence of each kind of event, at which partitions are injected.
@@ -404,12 +411,12 @@ fn event_id(event: &Event) -> String {
 }
 
 /// Formats a fault kind for use in an id.
-fn dashed(kind: &str) -> String {
+pub(super) fn dashed(kind: &str) -> String {
     kind.replace(' ', "-")
 }
 
 /// Returns the id suffix for the nth occurrence. Empty for the first.
-fn nth_suffix(nth: u32) -> String {
+pub(super) fn nth_suffix(nth: u32) -> String {
     if nth == 1 { String::new() } else { format!(".nth{nth}") }
 }
 

@@ -60,6 +60,7 @@ impl Shrinker<'_> {
             |shrinker, range| shrinker.try_change(|draft| drop(draft.faults.drain(range))),
         );
         changed |= self.minimize_operations();
+        changed |= self.minimize_images();
         for part in ScriptSection::ALL {
             changed |= self.minimize_script(part);
         }

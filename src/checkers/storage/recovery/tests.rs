@@ -189,7 +189,7 @@ fn second_recovery_gives_the_same_state() {
 fn a_node_refuses_to_serve_only_if_synced_data_is_corrupt() {
     legal(REFUSAL, &after_a_crash(&[refuses(P1, 1)]));
     let message = illegal(REFUSAL, &after_a_crash(&[refuses(P1, 2)]));
-    let expected = "p1 refused to serve at 5ms because LSN 2 is corrupt, but it had synced only up \
+    let expected = "p1 refused to serve at 5ms because it lacks LSN 2, but it had synced only up \
                     to LSN 1, so it should have truncated the torn write";
     assert_eq!(message, expected);
     legal(REFUSAL, &after_a_crash(&[recovered(P1, 2), holds(P1, 8), refuses(P1, 2)]));

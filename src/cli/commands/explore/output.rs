@@ -105,6 +105,11 @@ impl ExplorationView<'_> {
         if report.end != SearchEnd::Exhausted {
             return Verdict::Inconclusive(unmet("the search stopped at a limit"));
         }
+        if self.model.has_omitted_images() {
+            return Verdict::Inconclusive(unmet(
+                "a crash had too many images to try all; the typical ones show no violation",
+            ));
+        }
         match expected.iter().find(|property| is_checked(property)) {
             Some(property) => {
                 Verdict::NotMet(unmet(&format!("no interleaving violates {property}")))
@@ -450,12 +455,12 @@ fn with_separators(number: u64) -> String {
 }
 
 fn format_counterexample(found: &Counterexample) -> String {
-    let mut text =
-        format!("\nviolated   {}: {}\n", found.violation.property, found.violation.witness);
-    for (index, line) in found.story.iter().enumerate() {
-        _ = writeln!(text, "{:>5}  {line}", index + 1);
-    }
-    text
+    let violation = &found.violation;
+    format!("\nviolated   {}: {}\n{}", violation.property, violation.witness, format_steps(found))
+}
+
+pub(super) fn format_steps(found: &Counterexample) -> String {
+    (1..).zip(&found.story).map(|(number, line)| format!("{number:>5}  {line}\n")).collect()
 }
 
 fn report_json(report: &SearchReport) -> serde_json::Value {

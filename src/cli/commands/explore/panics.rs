@@ -1,16 +1,30 @@
 //! Reports a panic during an exploration.
 //!
-//! It is a bug in the protocol, a bug in splitbrain, or the refusal of a random generator.
+//! It is a bug in the protocol, a bug in splitbrain, or the refusal of something that cannot be
+//! explored. A bug in the protocol comes with the shortest path to it.
 
-use super::Arguments;
+use super::{Arguments, output::format_steps, write_counterexample};
 use crate::{
     cli::{
         prelude::*,
-        support::{loading::LoadedScenario, panics::culprit},
+        support::{
+            loading::LoadedScenario,
+            panics::{catch_panic, culprit},
+            threads::is_interrupted,
+        },
     },
-    engine::api::random::RNG_NOT_EXPLORABLE,
-    search::verdict::is_internal_panic,
+    engine::{
+        api::{context::disk_session::HANDLE_IS_SHARED, random::RNG_NOT_EXPLORABLE},
+        storage::tape::REPLAY_DIFFERS,
+    },
+    explore::world::WorldModel,
+    search::{
+        export::{ExportError, export_panic},
+        verdict::is_internal_panic,
+    },
 };
+
+const REFUSALS: [&str; 3] = [RNG_NOT_EXPLORABLE, HANDLE_IS_SHARED, REPLAY_DIFFERS];
 
 pub(super) fn report_panic(
     environment: &Environment<'_>,
@@ -21,17 +35,33 @@ pub(super) fn report_panic(
     let plan = &file.plan;
     let name = &plan.name;
     let protocol = &plan.protocol;
-    if panic.ends_with(RNG_NOT_EXPLORABLE) {
-        return environment.usage_error(&format!("{name}: {protocol}: {RNG_NOT_EXPLORABLE}"));
+    if let Some(refusal) = REFUSALS.iter().find(|refusal| panic.ends_with(**refusal)) {
+        return environment.usage_error(&format!("{name}: {protocol}: {refusal}"));
     }
-    environment.eprint(&format!(
-        "error[SB0502]: {name}: {} panicked on some path: {panic}\n{}\n",
-        culprit(panic, protocol),
-        arguments.command(file)
-    ));
+    let command = arguments.command(file);
+    let report = |place: &str, panic: &str, steps: &str| {
+        let culprit = culprit(panic, protocol);
+        environment.eprint(&format!(
+            "error[SB0502]: {name}: {culprit} panicked on {place}: {panic}\n{steps}{command}\n"
+        ));
+    };
     if is_internal_panic(panic) {
+        report("some path", panic, "");
         environment.eprint("this is a bug in splitbrain, not in your scenario\n");
         return Code::OurBug;
     }
-    Code::NotAsExpected
+
+    let catch = |work: &mut dyn FnMut()| catch_panic(work);
+    let model = WorldModel::new(plan, arguments.world_options());
+    let searched = catch_panic(|| model.find_panic(&arguments.options(), &catch, &is_interrupted));
+    let Ok(Some(path)) = searched else {
+        report("some path", panic, "");
+        return Code::NotAsExpected;
+    };
+    report("this path", &path.found.violation.witness, &format_steps(&path.found));
+    let Some(output) = &arguments.output else { return Code::NotAsExpected };
+    let exported = catch_panic(|| export_panic(environment.registry, plan, &model, &path, &catch));
+    let earlier_panic = |_| Err(ExportError::NotTheSame("an earlier step panics".to_owned()));
+    let exported = exported.unwrap_or_else(earlier_panic);
+    Code::NotAsExpected.or_secondary(write_counterexample(environment, output, plan, exported))
 }

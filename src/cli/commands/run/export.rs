@@ -22,19 +22,22 @@ pub(super) enum ExportFormat {
     Shiviz,
     /// Chrome trace events: perfetto.json.
     Perfetto,
+    /// Each node's files, as its last crash before the violation left them: files/NODE/.
+    Files,
 }
 
 impl ExportFormat {
-    /// Returns the file name and contents of the export.
-    pub(super) fn render(self, run: &Run, plan: &Plan) -> (String, String) {
+    /// Returns the file name and contents of the export, if that is one text.
+    pub(super) fn render(self, run: &Run, plan: &Plan) -> Option<(String, String)> {
         let (name, text) = match self {
             Self::History => ("history.jsonl", export::history(run)),
             Self::Facts => ("facts.jsonl", facts(run, &fact_checks(plan))),
             Self::Events => ("events.jsonl", events::export(run)),
             Self::Shiviz => ("shiviz.log", export::shiviz(run)),
             Self::Perfetto => ("perfetto.json", export::perfetto(run)),
+            Self::Files => return None,
         };
-        (name.to_owned(), text)
+        Some((name.to_owned(), text))
     }
 }
 

@@ -10,6 +10,7 @@
 //! timeouts.
 
 use super::{ScenarioRunner, hints::is_time_stalled};
+use crate::search::shrink::CapturedRun;
 use crate::{
     checkers::Verdict,
     cli::support::panics::catch_panic,
@@ -38,7 +39,7 @@ impl ScenarioRunner<'_> {
             Err(panic) if panic == CANCELLED_MESSAGE => Err(Aborted::Interrupted),
             Err(panic) => {
                 let run = runner.so_far(seed);
-                let run = if is_full { run } else { self.with_last_handler(run) };
+                let run = if is_full { run } else { self.with_steps_to_panic(run) };
                 Err(Aborted::Panicked(panic, Box::new(run)))
             }
             Ok(run) if is_full => Ok(self.rerun_if_truncated(runner, run)),
@@ -76,6 +77,19 @@ impl ScenarioRunner<'_> {
             || arguments.record.is_some()
             || !arguments.export.is_empty()
             || self.file.plan.catalog.uses_processes()
+    }
+
+    /// Reruns an outlined run that has panicked, to record what its story or its summary needs.
+    fn with_steps_to_panic(&self, run: Run) -> Run {
+        let has_written_files =
+            run.counters.disk.syncs > 0 || !run.details().file_crashes.is_empty();
+        if has_written_files && run.counters.events < story::STORY_EVENTS_MAX {
+            let recorded = CapturedRun::of(&self.file.plan, run.seed, &|run| catch_panic(run)).run;
+            if recorded.hash == run.hash {
+                return recorded;
+            }
+        }
+        self.with_last_handler(run)
     }
 
     /// Reruns an outlined run to add the message or timer of its last handler.

@@ -136,8 +136,9 @@ impl<'a> Screens<'a> {
             false => self.is_verbose || !self.tells_shrunk_stories,
         };
         let finding = panic_or_nondeterminism(head, tally).map(|(verdict, _)| verdict);
-        let has_raised =
-            matches!(finding, Some(SweepVerdict::NotAsExpected(_))) && plan.catalog.runs_program;
+        // Only an exception, or a panic after a crash of a node with files, has a story.
+        let has_raised = matches!(finding, Some(SweepVerdict::NotAsExpected(_)))
+            && (plan.catalog.runs_program || plan.catalog.is_users);
         let is_repeatable =
             (finding.is_none() || has_raised) && swept.ending != SweepStopReason::Interrupted;
         let seed = Seed(illustrating_seed(head, tally).filter(|_| is_wanted && is_repeatable)?);

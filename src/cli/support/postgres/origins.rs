@@ -88,7 +88,8 @@ pub(super) fn key_of(site: &Site, source: &str) -> Option<Key> {
 /// Returns the names in `SPLITBRAIN_EXTENSIONS`. An untrusted extension may read files or reach the
 /// network, so only the user of the command can ask for one, and no scenario file can.
 fn listed_extensions() -> Vec<String> {
-    let list = std::env::var("SPLITBRAIN_EXTENSIONS").unwrap_or_default();
+    let list = std::env::var_os("SPLITBRAIN_EXTENSIONS").unwrap_or_default();
+    let list = list.to_string_lossy();
     list.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 

@@ -66,6 +66,11 @@ impl<P: Protocol> Ctx<'_, P> {
                     if wait_scope == WaitScope::Node {
                         runtime.status |= FORCING;
                     }
+                    // A session has only collected the effects, so nothing else resumes them.
+                    let is_next = job == AsyncJob::Resume && runtime.parked.len() == 1;
+                    if self.has_session && is_next && !core.is_paused(me) {
+                        core.resume_parked(me, job);
+                    }
                 } else {
                     let last = runtime.parked.back_mut();
                     last.expect("effects wait only for an unfinished force").effect_count +=

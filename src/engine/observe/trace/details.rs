@@ -16,8 +16,13 @@ use crate::{
         faults::script::Injection,
         observe::changes::{Changes, FieldChange, StateChange},
         prelude::*,
+        storage::{
+            disk::FileName,
+            outcome::{FileChange, FileCrash},
+        },
     },
 };
+use std::ops::Range;
 
 /// The typed content of a trace entry.
 #[derive(Clone, Debug)]
@@ -30,6 +35,8 @@ pub(crate) enum EntryDetails {
     Reply(OpId, Answer),
     /// A fault, with the index of the fault rule that injected it.
     Fault(u16),
+    /// A change to a file or to the directory.
+    File(Box<FileChange>),
 }
 
 /// A log record that a crash has lost.
@@ -54,6 +61,10 @@ pub(crate) struct RunDetails {
     pub(super) checkpoints: Vec<EventId>,
     /// In the order of their crashes. A wipe lists none.
     pub(super) lost_records: Vec<LostRecord>,
+    /// The power failures that have met unsynced changes to files, in order.
+    pub(crate) file_crashes: Vec<FileCrash>,
+    /// What a handler that has panicked had read through its disk handles.
+    pub(crate) last_reads: Vec<(FileName, Range<u32>)>,
     /// What the last handlers before a violation changed, in order. `None` unless the protocol is a
     /// user's and the run is recorded in full.
     pub(crate) changes: Option<Changes>,
@@ -84,7 +95,7 @@ impl RunDetails {
         match self.entry(event)? {
             EntryDetails::Operation(op) | EntryDetails::Reply(op, _) => Some(*op),
             EntryDetails::Payload(fields) => fields.operation(),
-            EntryDetails::Fault(_) => None,
+            EntryDetails::Fault(_) | EntryDetails::File(_) => None,
         }
     }
 
@@ -107,6 +118,12 @@ impl RunDetails {
     pub(crate) fn lost_in(&self, crash: EventId) -> &[LostRecord] {
         let later = &self.lost_records[self.lost_records.partition_point(|it| it.crash < crash)..];
         &later[..later.partition_point(|it| it.crash == crash)]
+    }
+
+    /// Returns what a crash has kept and lost of the node's files, if any change was unsynced.
+    pub(crate) fn file_crash(&self, crash: EventId) -> Option<&FileCrash> {
+        let index = self.file_crashes.binary_search_by_key(&crash, |it| it.crash).ok()?;
+        Some(&self.file_crashes[index])
     }
 
     /// Returns whether a crash has lost the record that an entry appended.
@@ -150,5 +167,7 @@ impl RunDetails {
         self.injections.clear();
         self.checkpoints.clear();
         self.lost_records.clear();
+        self.file_crashes.clear();
+        self.last_reads.clear();
     }
 }

@@ -9,6 +9,8 @@
 //! discarded. After a crash it allows only the last stable version or a newer one that was not
 //! discarded.
 
+mod by_write;
+
 use super::*;
 use crate::engine::storage::device::FailedSync;
 use proptest::prelude::*;
@@ -16,6 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const FILE: FileName = FileName::only("log");
 const SECTORS: u32 = 4;
+const STAMP: Stamp =
+    Stamp { event: EventId(0), atomic_bytes: SECTOR_BYTES as u32, keeps_versions: true };
 
 /// The location of one version of a sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,14 +118,19 @@ fn read_versions(disk: &Disk) -> Vec<u8> {
 /// Creates a disk with one empty file whose directory entry is durable.
 fn disk_with_file() -> (Disk, FileId) {
     let mut disk = Disk::default();
-    let file = disk.create(FILE);
+    let file = disk.create(FILE, STAMP.event);
     disk.start_directory_sync();
     disk.complete_directory_sync(1);
     (disk, file)
 }
 
 fn write(disk: &mut Disk, sector: u32, version: u8) {
-    disk.write(FILE, sector * SECTOR_BYTES as u32, &[version; SECTOR_BYTES]);
+    let bytes = vec![version; SECTOR_BYTES].into();
+    disk.apply(&FileEffect::Write(FILE, sector * SECTOR_BYTES as u32, bytes), STAMP);
+}
+
+fn mask(mask: u64) -> Survivors {
+    Survivors::Sectors { mask, repeats: false }
 }
 
 fn sync(disk: &mut Disk, file: FileId) {
@@ -170,7 +179,7 @@ proptest! {
                     oracle.move_all(Location::InFlight, Location::Discarded);
                 }
                 Step::Crash(sectors) => {
-                    disk.crash(SurvivingFileData { sectors, directory_changes: 0 });
+                    disk.crash(&mask(sectors), 0);
                     disk.drop_page_cache();
                     let found = read_versions(&disk);
                     for sector in 0..SECTORS {
@@ -199,7 +208,7 @@ fn images(disk: &Disk) -> Vec<BTreeMap<FileName, Vec<u8>>> {
     choices
         .map(|(sectors, names)| {
             let mut disk = disk.clone();
-            disk.crash(SurvivingFileData { sectors, directory_changes: names });
+            disk.crash(&mask(sectors), names);
             let contents = disk.names().map(|name| {
                 let file = disk.find(name).expect("a directory entry refers to a file");
                 (name, disk.read(file, 0..u32::MAX).to_vec())
@@ -228,8 +237,8 @@ fn directory_changes_survive_as_a_prefix() {
     write(&mut disk, 0, 1);
     sync(&mut disk, file);
     let new = FileName::numbered("new", 2);
-    disk.create(new);
-    disk.rename(new, FILE);
+    disk.apply(&FileEffect::Create(new), STAMP);
+    disk.apply(&FileEffect::Rename(new, FILE), STAMP);
     let found: Vec<Vec<String>> = images(&disk)
         .iter()
         .map(|image| {
@@ -242,13 +251,13 @@ fn directory_changes_survive_as_a_prefix() {
 #[test]
 fn synced_content_is_lost_with_its_unsynced_directory_entry() {
     let mut disk = Disk::default();
-    let file = disk.create(FILE);
+    let file = disk.create(FILE, STAMP.event);
     write(&mut disk, 0, 1);
     sync(&mut disk, file);
     let mut surviving = disk.clone();
-    disk.crash(SurvivingFileData { sectors: u64::MAX, directory_changes: 0 });
+    disk.crash(&mask(u64::MAX), 0);
     assert_eq!(disk.find(FILE), None);
-    surviving.crash(SurvivingFileData { sectors: 0, directory_changes: 1 });
+    surviving.crash(&mask(0), 1);
     assert_eq!(read_versions(&surviving), [1]);
 }
 
@@ -264,7 +273,7 @@ fn a_retry_after_a_failed_sync_succeeds_and_has_written_nothing() {
     disk.complete_sync(file, target);
     assert_eq!(disk.synced(file), target);
     assert_eq!((read_versions(&disk), disk.unsynced()), (vec![1], (0, 0)));
-    disk.crash(SurvivingFileData { sectors: u64::MAX, directory_changes: 0 });
+    disk.crash(&mask(u64::MAX), 0);
     disk.drop_page_cache();
     assert_eq!(read_versions(&disk), [0; 0]);
 }
@@ -279,7 +288,7 @@ fn a_misdirected_write_overwrites_another_sector() {
     assert!(disk.misdirect(file));
     disk.complete_sync(file, disk.written(file));
     assert_eq!(read_versions(&disk), [1, 9, 3, 4], "the cache hides the bit flip");
-    disk.crash(SurvivingFileData::default());
+    disk.crash(&Survivors::NONE, 0);
     disk.drop_page_cache();
     assert_eq!(read_versions(&disk), [1, 2, 3, 9]);
 }
@@ -294,7 +303,7 @@ fn bit_rot_is_visible_after_the_next_crash_and_persists() {
     assert_eq!(disk.read(file, 0..u32::MAX), good);
     assert_eq!(disk.expose_bit_flips(file, 0..u32::MAX), [0; 0], "the cache hides the bit flip");
     for _ in 0..2 {
-        disk.crash(SurvivingFileData::default());
+        disk.crash(&Survivors::NONE, 0);
         disk.drop_page_cache();
         let file = disk.find(FILE).expect("the file must survive the crash");
         let differ = disk.read(file, 0..u32::MAX).iter().zip(&good).filter(|(is, was)| is != was);
@@ -319,7 +328,7 @@ fn a_crash_during_a_sync_that_writes_nothing_leaves_no_sync_behind() {
     let (mut disk, file) = disk_with_file();
     disk.start_sync(file);
     disk.start_directory_sync();
-    disk.crash(SurvivingFileData::default());
+    disk.crash(&Survivors::NONE, 0);
     let file = disk.find(FILE).expect("the file must survive the crash");
     assert!(!disk.is_syncing(file) && !disk.is_directory_syncing());
 }

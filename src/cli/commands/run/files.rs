@@ -1,0 +1,86 @@
+//! Exports the nodes' files as their last crashes left them.
+//!
+//! ```text
+//!   run ──▶ each node's last crash ──a rerun, step by step──▶ files/NODE/PATH
+//! ```
+//!
+//! The user's storage engine can then open them without splitbrain.
+
+use crate::{
+    base::ids::{EventId, NodeId},
+    checkers::Verdict,
+    cli::{
+        prelude::*,
+        support::{file_io, panics::catch_panic},
+    },
+    engine::observe::trace::{Recording, TraceKind},
+};
+use std::{
+    io::ErrorKind,
+    path::{Component, Path},
+};
+
+/// The folder of the export, below that of the run.
+const FOLDER: &str = "files";
+
+/// Writes the files below `run_folder`, in place of an earlier export. Returns the folder of each node.
+pub(super) fn export(run: &Run, plan: &Plan, run_folder: &Path) -> Result<Vec<String>, String> {
+    let crashes = last_crashes(run);
+    let mut disks = Vec::new();
+    // A crash in one node's first boot may be followed by a panic in another's.
+    _ = catch_panic(|| {
+        let mut simulation = plan.configured.simulation(plan.setup.clone());
+        simulation.reset(run.seed, Recording::HashOnly);
+        for (crash, node) in &crashes {
+            while simulation.trace().latest() < *crash && simulation.step() {}
+            disks.push((*node, simulation.files(*node)));
+        }
+    });
+    disks.retain(|(_, files)| !files.is_empty());
+    if disks.is_empty() {
+        return Err("--export files: no node of this run has files after a crash".to_owned());
+    }
+
+    let folder = run_folder.join(FOLDER);
+    if let Err(error) = std::fs::remove_dir_all(&folder)
+        && error.kind() != ErrorKind::NotFound
+    {
+        return Err(format!("failed to remove {}: {error}", folder.display()));
+    }
+    let mut written = Vec::new();
+    for (node, files) in disks {
+        let node_folder = folder.join(relative(run.catalog.node(node))?);
+        for (name, bytes) in files {
+            file_io::write_with(&node_folder.join(relative(&name)?), &|to| to.write_all(&bytes))?;
+        }
+        written.push(node_folder.display().to_string());
+    }
+    Ok(written)
+}
+
+/// Returns each node's last crash before the violation, or in the whole run, in their order.
+fn last_crashes(run: &Run) -> Vec<(EventId, NodeId)> {
+    let last_cited = run.results_by_prominence().find_map(|result| match &result.verdict {
+        Verdict::Violated(witness) => witness.citations.iter().map(|cited| cited.event).max(),
+        _ => None,
+    });
+    let mut crashes: Vec<(EventId, NodeId)> = Vec::new();
+    for entry in run.entries.iter().filter(|entry| entry.kind == TraceKind::Crash) {
+        if last_cited.is_some_and(|last| last < entry.event) {
+            break;
+        }
+        let node = NodeId(entry.who.0);
+        crashes.retain(|(_, other)| *other != node);
+        crashes.push((entry.event, node));
+    }
+    crashes
+}
+
+/// Returns a name as a path that stays below its folder.
+fn relative(name: &str) -> Result<&Path, String> {
+    let path = Path::new(name);
+    match path.components().all(|part| matches!(part, Component::Normal(_))) && !name.is_empty() {
+        true => Ok(path),
+        false => Err(format!("--export files: {name:?} is not a path below the export's folder")),
+    }
+}

@@ -1,0 +1,73 @@
+//! Disposes of the state of a node that has panicked or crashed.
+//!
+//! ```text
+//!   panicked   never dropped: a destructor may panic on a poisoned lock, and abort the process
+//!   crashed    dropped, ignoring a panic: its handles are dead, and no real crash runs a destructor
+//! ```
+
+use crate::engine::{
+    prelude::*,
+    storage::session::{self, Session},
+};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// What a panic in a handler has left behind.
+#[derive(Clone, Debug)]
+pub(crate) struct Wreckage {
+    node: NodeId,
+    /// It holds the node's disk.
+    session: Option<Session>,
+}
+
+/// Notes the wreckage if it is dropped. A handler that returns forgets it, so it costs nothing.
+pub(super) struct PanicGuard<'a> {
+    pub(super) node: NodeId,
+    pub(super) wreckage: &'a mut Option<Box<Wreckage>>,
+}
+
+impl Drop for PanicGuard<'_> {
+    #[cold]
+    fn drop(&mut self) {
+        *self.wreckage = Some(Box::new(Wreckage { node: self.node, session: session::end() }));
+    }
+}
+
+/// Calls `dispose`, which drops the states of nodes whose processes have ended.
+pub(super) fn ignoring_destructors(dispose: impl FnOnce()) {
+    _ = catch_unwind(AssertUnwindSafe(dispose));
+}
+
+impl<P: Protocol> World<P> {
+    /// Cleans up after a handler that has panicked, if one has.
+    #[inline]
+    pub(crate) fn clear_wreckage(&mut self) {
+        if let Some(wreckage) = self.wreckage.take() {
+            self.clear(*wreckage);
+        }
+    }
+
+    #[cold]
+    fn clear(&mut self, Wreckage { node, session }: Wreckage) {
+        if let Some(Session { disk, reads, .. }) = session {
+            *self.core.storage(node).disk_mut() = disk;
+            self.core.observer.trace_mut().details_mut().last_reads = reads.unwrap_or_default();
+        }
+        // The built-in protocols have no destructor that panics, and some must free a process.
+        if self.core.catalog.is_users {
+            let fresh = P::new(&self.config, node);
+            std::mem::forget(std::mem::replace(&mut self.states[usize::from(node.0)], fresh));
+            if let Some(monitor) = &mut self.core.payloads.monitor {
+                monitor.forget_node(node);
+            }
+        }
+    }
+}
+
+impl<P: Protocol> Drop for World<P> {
+    fn drop(&mut self) {
+        self.clear_wreckage();
+        if self.core.has_prologue {
+            ignoring_destructors(|| self.states.clear());
+        }
+    }
+}

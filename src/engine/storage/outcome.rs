@@ -1,0 +1,231 @@
+//! What a power failure did to each unsynced change of a node's files, for traces, stories and charts.
+//!
+//! ```text
+//!   kept data.db[0..320], and lost the growth of data.db to 2109440 bytes
+//! ```
+
+use super::{
+    disk::FileName,
+    images::{KeptWrite, WriteShape},
+};
+use crate::base::{
+    ids::{EventId, NodeId},
+    order::Order as _,
+};
+use std::ops::Range;
+
+/// The number of changes that a sentence names as kept, and as lost.
+const NAMED_MAX: usize = 3;
+
+/// Names a write in a protocol's own terms, from its file, offset and bytes: `page 3`.
+pub(crate) type WriteNamer = fn(FileName, u32, &[u8]) -> Option<String>;
+
+/// A set of offsets, as sorted ranges that do not touch each other.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ByteRanges(Vec<Range<u32>>);
+
+impl ByteRanges {
+    pub(crate) fn insert(&mut self, mut range: Range<u32>) {
+        if range.is_empty() {
+            return;
+        }
+        let first = self.0.partition_point(|known| known.end < range.start);
+        let end = self.0.partition_point(|known| known.start <= range.end);
+        if first < end {
+            range = range.start.min(self.0[first].start)..range.end.max(self.0[end - 1].end);
+        }
+        self.0.splice(first..end, [range]);
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Range<u32>> {
+        self.0.iter()
+    }
+
+    pub(crate) fn total(&self) -> u32 {
+        self.iter().map(|range| range.end - range.start).sum()
+    }
+
+    pub(super) fn within(&self, bounds: &Range<u32>) -> Self {
+        let first = self.0.partition_point(|known| known.end <= bounds.start);
+        let overlapping = self.0[first..].iter().take_while(|known| known.start < bounds.end);
+        Self(overlapping.map(|it| it.start.max(bounds.start)..it.end.min(bounds.end)).collect())
+    }
+
+    /// Returns the rest of `bounds`, which must include all ranges.
+    fn gaps(&self, bounds: &Range<u32>) -> Self {
+        let mut gaps = Self::default();
+        let mut start = bounds.start;
+        for range in self.iter() {
+            gaps.insert(start..range.start);
+            start = range.end;
+        }
+        gaps.insert(start..bounds.end);
+        gaps
+    }
+}
+
+/// A change to a node's files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum FileChange {
+    Write { file: FileName, range: Range<u32>, name: Option<String> },
+    Length { file: FileName, from: u32, to: u32 },
+    Create(FileName),
+    Rename(FileName, FileName),
+    Remove(FileName),
+}
+
+impl FileChange {
+    /// Returns whether the change can discard data: a rename, a removal or a truncation.
+    pub(crate) fn discards(&self) -> bool {
+        match self {
+            Self::Rename(..) | Self::Remove(_) => true,
+            Self::Length { from, to, .. } => to < from,
+            Self::Write { .. } | Self::Create(_) => false,
+        }
+    }
+
+    /// Returns a noun phrase: `log[0..48]`, or `the removal of log.1`.
+    pub(crate) fn noun(&self) -> String {
+        match self {
+            Self::Write { file, range, name: None } => format!("{file}[{range:?}]"),
+            Self::Write { file, range, name: Some(name) } => format!("{name} ({file}[{range:?}])"),
+            Self::Length { file, from, to } if from < to => {
+                format!("the growth of {file} to {to} bytes")
+            }
+            Self::Length { file, to, .. } => format!("the truncation of {file} to {to} bytes"),
+            Self::Create(file) => format!("the creation of {file}"),
+            Self::Rename(from, to) => format!("the rename of {from} to {to}"),
+            Self::Remove(file) => format!("the removal of {file}"),
+        }
+    }
+
+    /// Returns a predicate in the past tense: `wrote log[0..48]`.
+    pub(crate) fn predicate(&self) -> String {
+        match self {
+            Self::Write { .. } => format!("wrote {}", self.noun()),
+            Self::Length { file, from, to } => {
+                let verb = if from < to { "extended" } else { "truncated" };
+                format!("{verb} {file} from {from} to {to} bytes")
+            }
+            Self::Create(file) => format!("created {file}"),
+            Self::Rename(from, to) => format!("renamed {from} to {to}"),
+            Self::Remove(file) => format!("removed {file}"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Fate {
+    Kept,
+    Lost,
+    /// With `has_grown`, the file reaches the end of the write, and has zeros in place of the rest.
+    Torn {
+        kept: ByteRanges,
+        has_grown: bool,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnsyncedChange {
+    pub(crate) event: EventId,
+    pub(crate) change: FileChange,
+    pub(crate) fate: Fate,
+}
+
+/// A power failure of a node that had unsynced changes to its files.
+#[derive(Clone, Debug)]
+pub(crate) struct FileCrash {
+    pub(crate) crash: EventId,
+    pub(crate) node: NodeId,
+    /// The fault rule and its injection key.
+    pub(crate) injection: (u16, u64),
+    /// The writes that an image refers to.
+    pub(crate) writes: Vec<WriteShape>,
+    /// Empty if a mask of sectors has decided the crash.
+    pub(crate) image: Vec<KeptWrite>,
+    /// In the order of their events.
+    pub(crate) changes: Vec<UnsyncedChange>,
+}
+
+impl FileCrash {
+    pub(crate) fn has_loss(&self) -> bool {
+        self.changes.iter().any(|change| change.fate != Fate::Kept)
+    }
+
+    pub(crate) fn directory_changes(&self) -> u32 {
+        (self.changes.len() - self.writes.len()) as u32
+    }
+
+    /// Returns a predicate of the crash: `kept log[0..512], and lost log[512..600]`.
+    pub(crate) fn describe(&self) -> String {
+        let mut kept = Vec::new();
+        let mut lost = Vec::new();
+        for UnsyncedChange { change, fate, .. } in &self.changes {
+            match (fate, change) {
+                (
+                    Fate::Torn { kept: ranges, has_grown },
+                    FileChange::Write { file, range, name },
+                ) => {
+                    let name = name.as_ref().map(|name| format!("a part of {name}"));
+                    let part = |range: &Range<u32>| FileChange::Write {
+                        file: *file,
+                        range: range.clone(),
+                        name: name.clone(),
+                    };
+                    kept.extend(ranges.iter().map(|range| (true, part(range))));
+                    lost.extend(ranges.gaps(range).iter().map(|range| (true, part(range))));
+                    if *has_grown {
+                        let (from, to) = (range.start, range.end);
+                        kept.push((true, FileChange::Length { file: *file, from, to }));
+                    }
+                }
+                (Fate::Kept, _) => kept.push((false, change.clone())),
+                _ => lost.push((false, change.clone())),
+            }
+        }
+        match (kept.is_empty(), lost.is_empty()) {
+            (true, _) => format!("lost {}", list(lost)),
+            (_, true) => format!("kept {}", list(kept)),
+            _ => match (list(kept), list(lost)) {
+                (kept, lost) if kept == lost => format!("kept {kept}, and lost its later version"),
+                (kept, lost) => format!("kept {kept}, and lost {lost}"),
+            },
+        }
+    }
+}
+
+/// Lists changes, each with whether it is a part of a torn write. Adjacent writes are joined. Whole
+/// writes come last, because they are many and seldom the cause.
+fn list(mut changes: Vec<(bool, FileChange)>) -> String {
+    changes.order_by_key(|(is_part, change)| match change {
+        FileChange::Write { file, range, .. } => {
+            (1 + u8::from(!is_part), Some((*file, range.start)))
+        }
+        _ => (0, None),
+    });
+    let mut joined: Vec<FileChange> = Vec::new();
+    for (_, change) in changes {
+        if let FileChange::Write { file, range, name: None } = &change
+            && let Some(FileChange::Write { file: last_file, range: last, name: None }) =
+                joined.last_mut()
+            && last_file == file
+            && (last.start..=last.end).contains(&range.start)
+        {
+            last.end = last.end.max(range.end);
+        } else {
+            joined.push(change);
+        }
+    }
+
+    let count = joined.len();
+    let named = if count <= NAMED_MAX + 1 { count } else { NAMED_MAX };
+    let mut nouns: Vec<String> = joined[..named].iter().map(FileChange::noun).collect();
+    if named < count {
+        nouns.push(format!("{} more", count - named));
+    }
+    match &nouns[..] {
+        [] => "nothing that a file's name leads to".to_owned(),
+        [only] => only.clone(),
+        [others @ .., last] => format!("{} and {last}", others.join(", ")),
+    }
+}

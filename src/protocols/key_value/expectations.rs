@@ -1,0 +1,215 @@
+//! What a storage engine must contain, given the calls that it has and has not finished.
+//!
+//! ```text
+//!   Began ──▶ Acknowledged          every later recovery has these writes
+//!     └─crash─▶ Recovered(values)   a recovery may have all of them or none, and later ones must agree
+//! ```
+
+use super::values::{ABSENT, Found};
+use crate::base::table::Table;
+use serde::{Deserialize, Serialize};
+
+/// A change of what [`KeyValue`](super::KeyValue) expects of its engine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Expectation {
+    /// The engine is called with these keys and values.
+    Began(Vec<(u32, i64)>),
+    /// That call has returned.
+    Acknowledged,
+    /// A recovery has ended any such call, and has found these values in place of the expected ones.
+    Recovered(Vec<(u32, i64)>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(super) enum Property {
+    CrashConsistency,
+    StableRecovery,
+}
+
+/// A violation, and the keys whose values show it.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Anomaly {
+    pub(super) property: Property,
+    pub(super) text: String,
+    pub(super) found: Vec<(u32, Found)>,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+struct Key {
+    value: i64,
+    /// The values that the key could have if no recovery had been seen since its last acknowledged
+    /// write: that write's, and those of the unfinished ones since. Empty if there were none.
+    alternatives: Vec<i64>,
+}
+
+/// One write of a call that has not returned.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Change {
+    key: u32,
+    old: i64,
+    new: i64,
+}
+
+/// The result of a recovery that has lost no acknowledged write.
+pub(super) struct Recovery {
+    pub(super) expectation: Option<Expectation>,
+    pub(super) instability: Option<Anomaly>,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct Expectations {
+    keys: Table<u32, Key>,
+    /// The writes of the call that has not returned.
+    unfinished: Vec<Change>,
+    /// The interrupted batches whose keys no later call has written. No recovery may split one.
+    interrupted: Vec<Vec<Change>>,
+}
+
+impl Expectations {
+    pub(super) fn apply(&mut self, expectation: Expectation) {
+        match expectation {
+            Expectation::Began(writes) => {
+                for (key, new) in writes {
+                    self.interrupted.retain(|batch| batch.iter().all(|it| it.key != key));
+                    let old = self.keys.entry_or_default(key).value;
+                    self.unfinished.push(Change { key, old, new });
+                }
+            }
+            Expectation::Acknowledged => {
+                for Change { key, new, .. } in self.unfinished.drain(..) {
+                    self.keys.insert(key, Key { value: new, alternatives: Vec::new() });
+                }
+            }
+            Expectation::Recovered(values) => {
+                let changes = std::mem::take(&mut self.unfinished);
+                for &Change { key, old, new } in &changes {
+                    self.keys.entry_or_default(key).alternatives.extend([old, new]);
+                }
+                if changes.len() > 1 {
+                    self.interrupted.push(changes);
+                }
+                for (key, value) in values {
+                    self.keys.entry_or_default(key).value = value;
+                }
+            }
+        }
+    }
+
+    /// Returns every key that a call has written or deleted.
+    pub(super) fn keys(&self) -> Vec<u32> {
+        self.keys.keys().copied().collect()
+    }
+
+    pub(super) fn stored(&self) -> Table<u32, Found> {
+        self.keys.iter().map(|(key, known)| (*key, Found::Value(known.value))).collect()
+    }
+
+    /// Returns the key's value if it is the expected one. `occasion` says when it was found.
+    pub(super) fn check(&self, key: u32, found: Found, occasion: &str) -> Result<i64, Anomaly> {
+        let known = self.keys.get(&key);
+        let value = known.map_or(ABSENT, |known| known.value);
+        if found == Found::Value(value) {
+            return Ok(value);
+        }
+
+        let expected = Found::Value(value);
+        let alternatives = known.map_or(&[][..], |known| &known.alternatives);
+        let (property, reason) = match (found, alternatives.first()) {
+            (Found::Value(other), _) if alternatives.contains(&other) => {
+                (Property::StableRecovery, format!("an earlier recovery had {expected}"))
+            }
+            (_, acknowledged) => {
+                let acknowledged = acknowledged.map_or(expected, |value| Found::Value(*value));
+                (Property::CrashConsistency, format!("its acknowledged value is {acknowledged}"))
+            }
+        };
+        let text = format!("the value of key {key} is {found} {occasion}, but {reason}");
+        Err(Anomaly { property, text, found: vec![(key, found)] })
+    }
+
+    /// Checks what a recovery has found for every key.
+    pub(super) fn check_recovery(&self, found: &Table<u32, Found>) -> Result<Recovery, Anomaly> {
+        let mut changed = Vec::new();
+        let mut instability = None;
+        for (&key, &value) in found {
+            let Err(anomaly) = self.check(key, value, "after the recovery") else { continue };
+            let Found::Value(value) = value else { return Err(anomaly) };
+            if !self.unfinished.iter().any(|it| (it.key, it.new) == (key, value)) {
+                if anomaly.property == Property::CrashConsistency {
+                    return Err(anomaly);
+                }
+                instability = Some(anomaly);
+            }
+            changed.push((key, value));
+        }
+        for batch in self.interrupted.iter().chain([&self.unfinished]) {
+            check_atomicity(batch, found)?;
+        }
+        let is_news = !changed.is_empty() || !self.unfinished.is_empty();
+        Ok(Recovery {
+            expectation: is_news.then_some(Expectation::Recovered(changed)),
+            instability,
+        })
+    }
+}
+
+/// Fails if a recovery has one write of a batch, and lacks another.
+fn check_atomicity(batch: &[Change], found: &Table<u32, Found>) -> Result<(), Anomaly> {
+    let has = |key: u32, value: i64| found.get(&key) == Some(&Found::Value(value));
+    let changes = || batch.iter().filter(|it| it.old != it.new);
+    let applied = changes().find(|it| has(it.key, it.new));
+    let missing = changes().find(|it| has(it.key, it.old));
+    let (Some(applied), Some(missing)) = (applied, missing) else { return Ok(()) };
+    let text = format!(
+        "the recovery has a part of a batch: its write to key {}, but not that to key {}",
+        applied.key, missing.key
+    );
+    let found =
+        vec![(applied.key, Found::Value(applied.new)), (missing.key, Found::Value(missing.old))];
+    Err(Anomaly { property: Property::CrashConsistency, text, found })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns expectations in which a crash has interrupted the rename of key 0, with value 7, to key 1.
+    fn interrupted_rename() -> Expectations {
+        let mut expected = Expectations::default();
+        expected.apply(Expectation::Began(vec![(0, 7)]));
+        expected.apply(Expectation::Acknowledged);
+        expected.apply(Expectation::Began(vec![(0, ABSENT), (1, 7)]));
+        expected
+    }
+
+    /// Recovers these values of keys 0 and 1, and returns the property that this violates.
+    fn recover(expected: &mut Expectations, values: [i64; 2]) -> Option<Property> {
+        let found = (0..).zip(values).map(|(key, value)| (key, Found::Value(value))).collect();
+        match expected.check_recovery(&found) {
+            Err(anomaly) => Some(anomaly.property),
+            Ok(recovery) => {
+                recovery.expectation.into_iter().for_each(|it| expected.apply(it));
+                recovery.instability.map(|anomaly| anomaly.property)
+            }
+        }
+    }
+
+    #[test]
+    fn an_interrupted_batch_is_recovered_whole_or_not_at_all() {
+        assert_eq!(recover(&mut interrupted_rename(), [7, ABSENT]), None);
+        assert_eq!(recover(&mut interrupted_rename(), [ABSENT, 7]), None);
+        for wrong in [[7, 7], [ABSENT, ABSENT], [8, ABSENT]] {
+            assert_eq!(recover(&mut interrupted_rename(), wrong), Some(Property::CrashConsistency));
+        }
+    }
+
+    #[test]
+    fn checking_goes_on_after_an_unstable_recovery() {
+        let mut expected = interrupted_rename();
+        assert_eq!(recover(&mut expected, [ABSENT, 7]), None);
+        assert_eq!(recover(&mut expected, [7, ABSENT]), Some(Property::StableRecovery));
+        assert_eq!(recover(&mut expected, [7, ABSENT]), None);
+        assert_eq!(recover(&mut expected, [7, 7]), Some(Property::CrashConsistency));
+    }
+}

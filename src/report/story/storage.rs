@@ -1,0 +1,263 @@
+//! The steps of a story about files: unsynced writes, what a crash did to them, and the recovery.
+//!
+//! ```text
+//!   db wrote data.db[0..320]
+//!   db extended data.db from 1056768 to 2109440 bytes
+//!   db crashed during a sync and was down for 50ms
+//!   db's disk kept data.db[0..320], and lost the growth of data.db to 2109440 bytes
+//!   db restarted, read data.db[0..320], and panicked
+//! ```
+//!
+//! Which bytes a recovery depends on is unknown, so these are the last crashes before the violation.
+//! `shrink` leaves only those that it needs.
+
+use super::{and_list, events::Wording, selection::Candidate};
+use crate::{
+    causality::{
+        faults::{Fault, FaultKind},
+        graph::Vertex,
+    },
+    checkers::Witness,
+    engine::{
+        network::Endpoint,
+        observe::{trace::details::EntryDetails, work::Work},
+        storage::outcome::{Fate, FileChange, FileCrash, UnsyncedChange},
+    },
+    report::{panic::last_handled, prelude::*},
+};
+
+/// The number of crashes of a user's storage code that a story tells. A bug often needs a crash that
+/// tears a write, one in the recovery, and one that reveals the damage.
+const CRASHES_MAX: usize = 3;
+/// The number of lines for the unsynced changes of one crash.
+const CHANGE_LINES_MAX: usize = 4;
+const FAILED_SYNCS_MAX: usize = 2;
+const READS_MAX: usize = 3;
+
+/// Returns whether a node has written to a file, and a crash or a failed sync has followed.
+pub(crate) fn has_disturbed_files(run: &Run) -> bool {
+    let mut later = run.entries.iter().skip_while(|entry| entry.kind != TraceKind::FileWrite);
+    later.any(|entry| matches!(entry.kind, TraceKind::Crash | TraceKind::SyncFailed))
+}
+
+/// Adds the steps about files to those that are told. Returns the crash that lost the latest changes.
+pub(super) fn add_steps(
+    wording: &Wording<'_>,
+    witness: &Witness,
+    told: &mut Vec<Candidate>,
+) -> Option<EventId> {
+    let run = wording.run;
+    if !has_disturbed_files(run) {
+        return None;
+    }
+    let last_cited = witness.citations.iter().map(|citation| citation.event).max();
+    let horizon = last_cited.unwrap_or(EventId(u32::MAX));
+    let crashes = crashes_to_tell(wording, told, horizon);
+    let outcome = |crash: &Fault<'_>| run.details().file_crash(crash.entry.event);
+    let with_loss = crashes.iter().filter_map(|(_, crash)| outcome(crash));
+    let main = with_loss.rev().find(|it| it.has_loss()).map(|it| it.crash);
+
+    for &(index, crash) in &crashes {
+        if !is_told(told, crash.entry.event) {
+            told.push(Candidate::new(Some(Vertex::Fault(index)), wording.fault_step(crash)));
+        }
+        let Some(outcome) = outcome(crash) else { continue };
+        if main.is_none_or(|main| main == outcome.crash) {
+            told.extend(change_steps(run, outcome, crash.entry.at));
+        }
+        told.push(disk_step(run, crash.entry, &outcome.describe()));
+    }
+    if let Some((_, crash)) = crashes.last() {
+        told.extend(last_discard(run, crash.entry));
+        if is_users(run) && outcome(crash).is_none() {
+            told.extend(last_write(run, crash.entry));
+        }
+        told.extend(refusal(run, crash.entry, told));
+    }
+    if is_users(run) {
+        told.extend(disk_faults(wording, told, horizon));
+    }
+    if run.has_panicked() && !run.catalog.runs_program {
+        told.extend(panic_step(run));
+    }
+    main
+}
+
+fn is_users(run: &Run) -> bool {
+    run.catalog.is_users || run.catalog.runs_program
+}
+
+fn is_told(told: &[Candidate], fault: EventId) -> bool {
+    told.iter().any(|it| it.step.event == Some(fault) && it.step.kind == StepKind::Fault)
+}
+
+/// Returns the crashes in order, with their indexes among the faults. The facts of a built-in protocol
+/// already say which of its crashes matter.
+fn crashes_to_tell<'a>(
+    wording: &Wording<'a>,
+    told: &[Candidate],
+    horizon: EventId,
+) -> Vec<(usize, &'a Fault<'a>)> {
+    let run = wording.run;
+    let writes = run.entries.iter().filter(|entry| entry.kind == TraceKind::FileWrite);
+    let writers: Set<Endpoint> = writes.map(|entry| entry.who).collect();
+    let faults = wording.faults.all.iter().enumerate().rev();
+    let crashes = faults.filter(|(_, fault)| {
+        fault.is_crash() && fault.entry.event <= horizon && writers.contains(&fault.entry.who)
+    });
+    let mut chosen: Vec<_> = match is_users(run) {
+        true => crashes.take(CRASHES_MAX).collect(),
+        false => crashes.filter(|(_, crash)| is_told(told, crash.entry.event)).take(1).collect(),
+    };
+    chosen.reverse();
+    chosen
+}
+
+fn step_at(run: &Run, entry: &TraceEntry, predicate: &str) -> Step {
+    Step::of_node(run, NodeId(entry.who.0), entry.at, predicate).in_event(entry.event)
+}
+
+fn disk_step(run: &Run, entry: &TraceEntry, predicate: &str) -> Candidate {
+    let mut step = step_at(run, entry, &format!("disk {predicate}")).of_kind(StepKind::Fault);
+    step.text = step.text.replacen(" disk ", "'s disk ", 1);
+    Candidate::new(None, step)
+}
+
+/// Tells the unsynced changes, with one line for a series of writes to a file or of removals. If
+/// those are too many, plain writes give way, since the crash's own line names them.
+fn change_steps(run: &Run, crash: &FileCrash, crashed_at: Time) -> Vec<Candidate> {
+    let mut series: Vec<&[UnsyncedChange]> = crash.changes.chunk_by(is_same_series).collect();
+    if series.len() > CHANGE_LINES_MAX {
+        series.retain(|it| {
+            !matches!(it[0].change, FileChange::Write { .. })
+                || matches!(it[0].fate, Fate::Torn { .. })
+        });
+    }
+    let step = |series: &&[UnsyncedChange]| {
+        let event = series[0].event;
+        let at = run.entry(event).map_or(crashed_at, |entry| entry.at);
+        let predicate = describe_series(series.iter().map(|it| &it.change).collect());
+        Candidate::new(None, Step::of_node(run, crash.node, at, &predicate).in_event(event))
+    };
+    series[series.len().saturating_sub(CHANGE_LINES_MAX)..].iter().map(step).collect()
+}
+
+/// Returns whether two consecutive changes share a line.
+pub(in crate::report) fn is_same_series(one: &UnsyncedChange, next: &UnsyncedChange) -> bool {
+    let is_alike = match (&one.change, &next.change) {
+        (FileChange::Write { file, .. }, FileChange::Write { file: other, .. }) => file == other,
+        (FileChange::Remove(_), FileChange::Remove(_)) => true,
+        _ => false,
+    };
+    is_alike && one.fate == next.fate && !matches!(one.fate, Fate::Torn { .. })
+}
+
+/// Returns the predicate for a series of changes.
+pub(in crate::report) fn describe_series(changes: Vec<&FileChange>) -> String {
+    match changes[..] {
+        [only] => only.predicate(),
+        [FileChange::Remove(_), ..] => {
+            let name = |change: &&FileChange| match change {
+                FileChange::Remove(file) => Some(file.to_string()),
+                _ => None,
+            };
+            format!("removed {}", and_list(&changes.iter().filter_map(name).collect::<Vec<_>>()))
+        }
+        [first, last] => format!("{} and {}", first.predicate(), last.noun()),
+        [first, .., last] => {
+            format!("made {} writes, from {} to {}", changes.len(), first.noun(), last.noun())
+        }
+        [] => unreachable!("a series has a change"),
+    }
+}
+
+/// Returns the changes to files from the node's last boot until its crash, latest first.
+fn changes_before<'a>(
+    run: &'a Run,
+    crash: &'a TraceEntry,
+) -> impl Iterator<Item = (&'a TraceEntry, &'a FileChange)> {
+    let earlier = run.entries.iter().rev().skip_while(|entry| crash.event <= entry.event);
+    let own = earlier.filter(|entry| entry.who == crash.who);
+    own.take_while(|entry| entry.kind != TraceKind::Boot).filter_map(|entry| {
+        match run.details().entry(entry.event)? {
+            EntryDetails::File(change) => Some((entry, &**change)),
+            _ => None,
+        }
+    })
+}
+
+/// Tells the node's last rename, truncation or removals before a crash that has not undone them. They
+/// may have discarded data that the recovery then needed.
+fn last_discard(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
+    let unsynced = run.details().file_crash(crash.event).map_or(&[][..], |it| &it.changes);
+    if unsynced.iter().any(|it| it.change.discards()) || unsynced.is_empty() && !is_users(run) {
+        return None;
+    }
+    let mut discards = changes_before(run, crash).filter(|(_, change)| change.discards());
+    let (entry, last) = discards.next()?;
+    let is_removal = |change: &FileChange| matches!(change, FileChange::Remove(_));
+    let together = discards
+        .take_while(|(it, change)| it.at == entry.at && is_removal(change) && is_removal(last));
+    let mut changes: Vec<&FileChange> = together.map(|(_, change)| change).collect();
+    changes.reverse();
+    changes.push(last);
+    Some(Candidate::new(None, step_at(run, entry, &describe_series(changes))))
+}
+
+/// Tells where the node wrote last. If the crash has lost nothing, the recovery may have missed that write.
+fn last_write(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
+    let is_write = |change: &FileChange| matches!(change, FileChange::Write { .. });
+    let (entry, write) = changes_before(run, crash).find(|(_, change)| is_write(change))?;
+    Some(Candidate::new(None, step_at(run, entry, &write.predicate())))
+}
+
+/// Tells what the node has remarked during the boot after a crash, such as why it refuses to serve.
+fn refusal(run: &Run, crash: &TraceEntry, told: &[Candidate]) -> Option<Candidate> {
+    let mut later = run.entries.iter().skip_while(|entry| entry.event <= crash.event);
+    let boot = later.find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))?;
+    let (index, note) =
+        run.counters.work.iter().enumerate().find(|(_, it)| it.event == boot.event)?;
+    let Work::Remark { text, .. } = &note.work else { return None };
+    let is_new = !told.iter().any(|it| it.vertices.contains(&Vertex::Note(index)));
+    is_new.then(|| Candidate::new(Some(Vertex::Note(index)), step_at(run, boot, text)))
+}
+
+/// Tells the last failed syncs, and the last other fault of a disk.
+fn disk_faults(wording: &Wording<'_>, told: &[Candidate], horizon: EventId) -> Vec<Candidate> {
+    let run = wording.run;
+    let earlier = run.entries.iter().rev().skip_while(|entry| horizon < entry.event);
+    let failed = earlier.filter(|entry| entry.kind == TraceKind::SyncFailed).take(FAILED_SYNCS_MAX);
+    let describe =
+        |entry: &TraceEntry| disk_step(run, entry, &format!("failed a sync of {}", entry.text));
+    let mut steps: Vec<Candidate> = failed.map(describe).collect();
+
+    let is_other = |fault: &Fault<'_>| {
+        let class = run.fault_rule(fault.entry).map(|rule| rule.class);
+        fault.kind == FaultKind::Disk && fault.entry.event <= horizon && class != Some("fail_force")
+    };
+    let mut faults = wording.faults.all.iter().enumerate();
+    if let Some((index, fault)) = faults.rfind(|(_, fault)| is_other(fault))
+        && !is_told(told, fault.entry.event)
+    {
+        steps.push(Candidate::new(Some(Vertex::Fault(index)), wording.fault_step(fault)));
+    }
+    steps
+}
+
+fn panic_step(run: &Run) -> Option<Candidate> {
+    let input = last_handled(run)?;
+    let occasion = match input.kind {
+        TraceKind::Boot => "restarted".to_owned(),
+        TraceKind::Timer => format!("handled its timer {}", input.text),
+        _ => format!("received {}", input.text),
+    };
+    let reads = &run.details().last_reads;
+    let last = reads[reads.len().saturating_sub(READS_MAX)..].iter();
+    let last: Vec<String> = last.map(|(file, range)| format!("{file}[{range:?}]")).collect();
+    let predicate = match reads.len() {
+        0 => format!("{occasion}, and panicked"),
+        1..=READS_MAX => format!("{occasion}, read {}, and panicked", and_list(&last)),
+        _ => format!("{occasion}, last read {}, and panicked", and_list(&last)),
+    };
+    Some(Candidate::new(None, step_at(run, input, &predicate).of_kind(StepKind::Evidence)))
+}

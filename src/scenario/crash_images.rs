@@ -1,0 +1,172 @@
+//! The section `crash_images`: the disk's atomic unit, and the writes that survive a given crash.
+//!
+//! ```text
+//!   crash_images: (atomic_bytes: 1, kept: [(fault: "power", write: 2, bytes: [(0, 100)])])
+//! ```
+//!
+//! The public types of a scenario's disk and faults cannot gain fields, so this is a section of its own,
+//! which the loader reads beside them.
+
+use super::{
+    model::{Fault, FaultSpec},
+    write::line,
+};
+use crate::{
+    base::{
+        draws::name_hash,
+        model_version::{Correction, ModelVersion},
+        text::decode::decode_parsed,
+    },
+    engine::storage::{
+        disk::SECTOR_BYTES,
+        images::{CrashModel, KeptWrite},
+    },
+    scenario::prelude::*,
+};
+use serde::{Deserialize, Serialize};
+
+/// The name of the section.
+pub(crate) const SECTION: &str = "crash_images";
+const ATOMIC_BYTES_MAX: u32 = 65_536;
+
+crate::settings! {
+    /// What a power failure leaves of the unsynced writes to files.
+    #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct CrashImages {
+        /// The number of bytes that the disk writes atomically: a power of two from 1 to 65,536. A
+        /// write can tear at every multiple of it.
+        pub(crate) atomic_bytes: u32,
+        /// The writes that survive a crash. A fault that has a line here loses all its other unsynced
+        /// writes. By default the seed chooses.
+        pub(crate) kept: Vec<KeptLine>,
+    }
+
+    /// An unsynced write, or a part of one, that survives a crash.
+    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+    #[serde(deny_unknown_fields)]
+    pub(crate) struct KeptLine {
+        /// The id of the `Crash` or `FailForce`.
+        pub(crate) fault: String,
+        /// The position among the node's unsynced writes and changes of length, counted from 1.
+        pub(crate) write: u32,
+        /// The parts that survive, as offsets from the start of the write; by default all of it. Each
+        /// grows to whole atomic units. With an empty list, only the file's growth survives.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub(crate) bytes: Option<Vec<(u32, u32)>>,
+    }
+}
+
+impl Default for CrashImages {
+    fn default() -> Self {
+        Self { atomic_bytes: SECTOR_BYTES as u32, kept: Vec::new() }
+    }
+}
+
+impl KeptLine {
+    /// Returns the lines that give a fault this image.
+    pub(crate) fn of_image(fault: &str, image: &[KeptWrite]) -> Vec<Self> {
+        let line = |kept: &KeptWrite| Self {
+            fault: fault.to_owned(),
+            write: kept.write,
+            bytes: kept.bytes.clone(),
+        };
+        image.iter().map(line).collect()
+    }
+}
+
+impl CrashImages {
+    /// Reads the section of the scenario at `root`, or returns the defaults.
+    pub(super) fn parse(text: &str, root: &SyntaxNode) -> Result<Self, Vec<Diagnostic>> {
+        match root.field(text, SECTION) {
+            Some(node) => decode_parsed(text, node, node.span),
+            None => Ok(Self::default()),
+        }
+    }
+
+    /// Returns the section in scenario syntax, or `None` if it has only defaults.
+    pub(super) fn text(&self) -> Option<String> {
+        let mut fields = Vec::new();
+        if self.atomic_bytes != Self::default().atomic_bytes {
+            fields.push(format!("atomic_bytes: {}", self.atomic_bytes));
+        }
+        if !self.kept.is_empty() {
+            let lines: String =
+                self.kept.iter().map(|it| format!("        {},\n", line(it))).collect();
+            fields.push(format!("kept: [\n{lines}    ]"));
+        }
+        (!fields.is_empty()).then(|| format!("({})", fields.join(", ")))
+    }
+
+    pub(super) fn model(&self, version: ModelVersion) -> CrashModel {
+        let mut model = CrashModel {
+            atomic_bytes: self.atomic_bytes,
+            has_all_images: version.has(Correction::AllCrashImages),
+            ..CrashModel::default()
+        };
+        for KeptLine { fault, write, bytes } in &self.kept {
+            let kept = KeptWrite { write: *write, bytes: bytes.clone() };
+            model.scripted.entry_or_default(name_hash(fault)).push(kept);
+        }
+        model
+    }
+
+    /// Returns the errors and the warnings of the section.
+    pub(super) fn check(&self, text: &str, root: &SyntaxNode, faults: &[Fault]) -> Vec<Diagnostic> {
+        let Some(section) = root.field(text, SECTION) else { return Vec::new() };
+        let span_of = |node: &SyntaxNode, field| node.field(text, field).unwrap_or(node).span;
+        let mut found = Vec::new();
+        let unit = self.atomic_bytes;
+        if !unit.is_power_of_two() || ATOMIC_BYTES_MAX < unit {
+            let message = format!(
+                "`atomic_bytes` is {unit}, but must be a power of two from 1 to {ATOMIC_BYTES_MAX}"
+            );
+            let error =
+                Diagnostic::error(Code::BadSetting, span_of(section, "atomic_bytes"), message);
+            found.push(error.label("here").help("write 512 for a sector, or 1 for no atomicity"));
+        }
+
+        let nodes = section.field(text, "kept").map_or(&[][..], SyntaxNode::items);
+        for (kept, node) in self.kept.iter().zip(nodes) {
+            found.extend(kept.check_fault(faults, span_of(node, "fault")));
+            if kept.write == 0 {
+                let message = "writes are counted from 1";
+                let error =
+                    Diagnostic::error(Code::ZeroNotAllowed, span_of(node, "write"), message);
+                found.push(error.label("here").help("write `write: 1` for the oldest one"));
+            }
+            if let Some((from, to)) = kept.bytes.iter().flatten().find(|(from, to)| to <= from) {
+                let message = format!("from {from} to {to} is an empty range");
+                let error = Diagnostic::error(Code::EmptyWindow, span_of(node, "bytes"), message);
+                found.push(error.label("here").help("the first sector is `(0, 512)`"));
+            }
+        }
+        found
+    }
+}
+
+impl KeptLine {
+    /// A missing fault is only a warning, because `--set` and `why` remove faults from a scenario.
+    fn check_fault(&self, faults: &[Fault], span: Span) -> Option<Diagnostic> {
+        let id = &self.fault;
+        let is_crash =
+            |it: &&Fault| matches!(it.r#do, FaultSpec::Crash { .. } | FaultSpec::FailForce { .. });
+        let crashes = || faults.iter().filter(is_crash);
+        match crashes().find(|fault| fault.id == *id).map(|fault| &fault.r#do) {
+            None => {
+                let message = format!("no crash is called `{id}`, so this line has no effect");
+                let warning = Diagnostic::warning(Code::NeverFires, span, message).label("here");
+                Some(warning.suggest(id, "crashes", crashes().map(|fault| fault.id.as_str())))
+            }
+            Some(
+                FaultSpec::Crash { sectors: Some(_), .. }
+                | FaultSpec::FailForce { sectors: Some(_), .. },
+            ) => {
+                let message = format!("the `sectors` of `{id}` already say what survives");
+                let error = Diagnostic::error(Code::BadSetting, span, message).label("here");
+                Some(error.help("remove `sectors` from the fault, or remove this line"))
+            }
+            Some(_) => None,
+        }
+    }
+}
