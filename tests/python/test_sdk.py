@@ -24,6 +24,8 @@ class Program:
     """A child process that runs a node with the given methods."""
 
     PROTOCOL = "Process"
+    FEATURES: tuple[str, ...] = ()
+    SDK_FOLDER = SDK
     TEMPLATE = "{imports}\n{top}\nclass Mine(Node):{body}\nmain(Mine)\n"
 
     def __init__(
@@ -40,7 +42,10 @@ class Program:
         for name, source in modules.items():
             path = Path(site if name.startswith("lib") else folder.name, f"{name}.py")
             path.write_text(textwrap.dedent(source) if name != "node" else source, "utf-8")
-        paths = {"PYTHONPATH": f"{SDK}{os.pathsep}{site}", "PYTHONUSERBASE": folder.name}
+        paths = {
+            "PYTHONPATH": f"{self.SDK_FOLDER}{os.pathsep}{site}",
+            "PYTHONUSERBASE": folder.name,
+        }
         self.error_output = Path(folder.name, "stderr")
         errors = self.error_output.open("wb")
         test.addCleanup(errors.close)
@@ -53,7 +58,8 @@ class Program:
             stderr=errors,
         )
         test.addCleanup(self.process.communicate, timeout=20)
-        self.hello = self.exchange({"on": "hello", "version": 1, "protocol": self.PROTOCOL})
+        hello = {"on": "hello", "version": 1, "protocol": self.PROTOCOL}
+        self.hello = self.exchange({**hello, "features": self.FEATURES} if self.FEATURES else hello)
 
     def exchange(self, line: dict[str, Any]) -> Any:
         assert self.process.stdin and self.process.stdout

@@ -2,9 +2,10 @@
 
     splitbrain sweep register.ron --program 'python3 node.py'
 
-`node` has the classes for the protocol `Process`, and `service` those for the services of a
-`System`. `app` runs an existing application instead, and `testing` has `race` for `unittest`. Those
-two are not imported here, and neither are the packages behind them: `race`, `launcher`, `adapters`.
+`node` and `disk` have the classes for the protocol `Process`, and `service` those for the services
+of a `System`. `app` runs an existing application instead, and `testing` has `race` for `unittest`.
+Those two are not imported here, and neither are the packages behind them: `race`, `launcher`,
+`adapters`.
 
 The other modules run nodes and services: `loop` is the event loop on virtual time, `isolation`
 keeps nodes apart, `wire` talks to splitbrain, and `runtime` joins these. `clocks`, `entropy`,

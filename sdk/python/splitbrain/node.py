@@ -1,7 +1,7 @@
 """`Node`, the base class of a program for the protocol `Process`.
 
 A node lists its effects in order, and a crash can occur between any two. After a crash it starts
-again as a new object that knows only what it logged.
+again as a new object that knows only its log and its files.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from types import CoroutineType
 from typing import Any, ClassVar, TypeVar, overload
 
 from . import isolation, runtime, wire
+from .disk import Disk
 from .loop import Timeout, Timer
 
 Handler = TypeVar("Handler", bound=Callable[..., Any])
@@ -55,7 +56,7 @@ class _Marker:
     def __call__(self, target: Any, /) -> Any:
         def mark(handler: Any) -> Any:
             name = target if isinstance(target, str) else handler.__name__
-            if hasattr(Node, handler.__name__) or handler.__name__ in Node.__annotations__:
+            if _is_reserved(handler.__name__):
                 raise TypeError(
                     f"Node uses the name `{handler.__name__}`: rename the method, and write "
                     f'@on_{self._kind}("{name}")'
@@ -64,6 +65,11 @@ class _Marker:
             return handler
 
         return mark if isinstance(target, str) else mark(target)
+
+
+def _is_reserved(name: str) -> bool:
+    # Programs from before `Node.disk` may use that name for something else.
+    return name != "disk" and (hasattr(Node, name) or name in Node.__annotations__)
 
 
 #: Marks the handler of a client request. It returns an integer or None.
@@ -117,6 +123,8 @@ class Node:
     #: A number that grows with each restart.
     incarnation: int
     log: Log
+    #: Its files. A class that defines this name itself keeps its own definition.
+    disk: Disk
 
     _host: _NodeHost
 
@@ -280,6 +288,8 @@ class _NodeHost:
         original = self._class_of(event["role"])
         self._handlers = self._declared.handlers[original]
         cls = self._instance.sandbox.copy_of(original)
+        if not hasattr(cls, "disk"):
+            self._provided["disk"] = Disk(self._call_disk)
         self._node: Node = cls.__new__(cls)
         vars(self._node).update(self._provided, _host=self)
         cls.__init__(self._node)
@@ -381,6 +391,10 @@ class _NodeHost:
     def add(self, effect: dict[str, Any]) -> None:
         self._require_effects_allowed()
         self._instance.effects.add(effect)
+
+    def _call_disk(self, effect: dict[str, Any]) -> dict[str, Any]:
+        self._require_effects_allowed()
+        return self._instance.perform(effect)
 
     def send(self, to: str, message: str, body: dict[str, Any]) -> None:
         to, topic = _known("node", to, self._names), _cause.get()[1]

@@ -23,6 +23,7 @@ from types import FrameType
 from typing import Any, Protocol
 
 from . import clocks, combinators, debugger, entropy, guards, isolation, logs, loop, sources, wire
+from .disk import is_disk_fault
 from .isolation import Sandbox
 
 #: The folders whose frames are left out of tracebacks.
@@ -45,15 +46,36 @@ class Host(Protocol):
         """Returns the fields that reports show."""
 
 
+class Abandoned(BaseException):
+    """Unwinds a handler that waits for a result, if splitbrain has ended its run meanwhile."""
+
+
 class Instance:
     """One boot of one node."""
 
-    def __init__(self, program: isolation.Program, seed: int) -> None:
+    def __init__(self, program: isolation.Program, seed: int, connection: wire.Wire) -> None:
         self.sandbox = Sandbox(program, seed)
         self.effects = self.sandbox.effects
         self.loop = loop.VirtualLoop(self.effects)
         self.host: Host | None = None
         self.has_failed = False
+        #: Whether splitbrain no longer waits for a reply to the current event.
+        self.is_abandoned = False
+        self._connection = connection
+
+    def perform(self, effect: dict[str, Any]) -> dict[str, Any]:
+        """Replies with the effects so far and this one, and waits for its result."""
+        # At any other time, splitbrain would take the line for the reply to another input.
+        is_handling = self.effects.is_open and Sandbox.current is self.sandbox
+        if not (is_handling and isolation.is_main_thread()):
+            raise RuntimeError("a node's disk works only in its own handlers, until it crashes")
+        self._connection.send(self.effects.take(effect))
+        event = self._connection.receive()
+        if event is None or event["on"] != "result":
+            self._connection.put_back(event)
+            self.is_abandoned, self.effects.is_open = True, False
+            raise Abandoned
+        return event
 
     def close(self) -> None:
         """Ends the instance without any effect, like a crash."""
@@ -160,7 +182,8 @@ class Server:
         try:
             for event in connection:
                 if event["on"] != "hello":
-                    connection.send(self._answer(event))
+                    if (reply := self._answer(event, connection)) is not None:
+                        connection.send(reply)
                 elif event["protocol"] == protocol:
                     wire.FEATURES.update(event.get("features", ()))
                     connection.send(wire.encode({"version": wire.VERSION, **declarations}))
@@ -176,12 +199,13 @@ class Server:
                 vars(stream).pop("write", None)
             sys.stdout, sys.stderr = sys.__stdout__, sys.__stderr__
 
-    def _answer(self, event: dict[str, Any]) -> str:
+    def _answer(self, event: dict[str, Any], connection: wire.Wire) -> str | None:
+        """Returns the reply that ends an event, or None if splitbrain no longer waits for it."""
         kind, number = event["on"], event["node"]
         if kind == "boot":
             if number in self._instances:
                 self._instances[number].close()
-            self._instances[number] = Instance(self._program, event["seed"])
+            self._instances[number] = Instance(self._program, event["seed"], connection)
         instance = self._instances[number]
         if kind == "inspect":
             return instance.inspect()
@@ -202,13 +226,13 @@ class Server:
                 instance.loop.run_ready()
             failure = self._unawaited.failure
         except BaseException as error:
-            failure = _failure(error)
+            failure = _stop(error, instance) if is_disk_fault(error) else _failure(error)
         instance.effects.is_open = False
         if sandbox.refusal is not None:
             failure, sandbox.refusal = _refusal_failure(sandbox.refusal), None
         if failure is not None:
             instance.has_failed = True
-        return instance.effects.take(failure)
+        return None if instance.is_abandoned else instance.effects.take(failure)
 
     def _dispatch(self, instance: Instance, event: dict[str, Any]) -> None:
         if instance.host is None:
@@ -257,6 +281,12 @@ def _failure(error: BaseException) -> dict[str, Any]:
     if report.stack:
         message += f" (in {report.stack[-1].name})"
     return {"do": "fail", "message": message, "traceback": _shorten(report.format())}
+
+
+def _stop(error: BaseException, instance: Instance) -> dict[str, Any]:
+    """Returns the effect that ends the process, as an unhandled error of a real disk would."""
+    instance.effects.write(f"unhandled {_failure(error)['message']}\n")
+    return {"do": "stop"}
 
 
 def _shorten(parts: Iterable[str]) -> str:

@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 VERSION = 1
 #: The additions to the interface that splitbrain has offered in `hello`.
 FEATURES: set[str] = set()
-#: The maximum number of effects of one event. Printed text and a failure take two more.
+#: The maximum number of effects of one reply. Printed text and the last effect take two more.
 EFFECTS_MAX = 9_998
 #: The maximum number of printed characters that are kept for one event.
 PRINTED_MAX = 16_384
@@ -85,13 +85,24 @@ class Wire:
     def __init__(self) -> None:
         self._input = os.fdopen(os.dup(0), "rb")
         self._output = os.fdopen(os.dup(1), "wb")
+        self._unread: dict[str, Any] | None = None
         with open(os.devnull, "rb") as nothing:
             os.dup2(nothing.fileno(), 0)
         os.dup2(2, 1)
 
     def __iter__(self) -> Iterator[dict[str, Any]]:
-        for line in self._input:
-            yield _decode_prefix(line.decode())[0]
+        return iter(self.receive, None)
+
+    def receive(self) -> dict[str, Any] | None:
+        """Returns the next input, or None once splitbrain has closed the connection."""
+        event, self._unread = self._unread, None
+        if event is None and (line := self._input.readline()):
+            event = _decode_prefix(line.decode())[0]
+        return event
+
+    def put_back(self, event: dict[str, Any] | None) -> None:
+        """Makes `receive` return its last result again."""
+        self._unread = event
 
     def close(self) -> None:
         self._input.close()
@@ -128,14 +139,14 @@ class Effects:
             self._printed += text[: PRINTED_MAX - len(self._printed)]
         return len(text)
 
-    def take(self, failure: dict[str, Any] | None = None) -> str:
-        """Returns the reply line and starts the next one."""
+    def take(self, last: dict[str, Any] | None = None) -> str:
+        """Returns the reply line and starts the next one. `last` is an effect that ends a reply."""
         effects, self._effects = self._effects, []
         if self._printed:
             effects.append(encode({"do": "print", "text": self._printed}))
             self._printed = ""
-        if failure is not None:
-            effects.append(encode(failure))
+        if last is not None:
+            effects.append(encode(last))
         return f"[{','.join(effects)}]"
 
 
