@@ -32,6 +32,9 @@ use crate::{
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
+/// The lab whose task is to build a log, so that it may not use the ready one.
+const LAB_OF_FILES: &str = "write-ahead-log";
+
 /// The file of a lab that maps each scenario to its [`Grading`].
 const GRADING_FILE: &str = "grading.json";
 
@@ -110,6 +113,11 @@ pub(crate) fn check(
             return PartReport::refused(part, RejectionReason::Mistakes(error));
         }
     };
+
+    if lab.id == LAB_OF_FILES && !plan.catalog.records.names().is_empty() {
+        let reason = "the program has `@on_record` handlers: keep the data in `self.disk`";
+        return PartReport::refused(part, RejectionReason::Fence(vec![reason.to_owned()]));
+    }
 
     let grading = &grading(&lab.files)[part.file()];
     let long_seeds = if seeds.is_none() { &grading.long_seeds[..] } else { &[] };

@@ -274,3 +274,18 @@ fn the_lab_on_quorums_can_be_solved() {
 fn the_lab_on_two_phase_commit_can_be_solved() {
     check_lab("two-phase-commit", "1_no_faults.ron", "3_crashes.ron -n 20");
 }
+
+#[test]
+#[ignore = "slow, and needs Python"]
+fn the_lab_on_write_ahead_logs_can_be_solved() {
+    check_lab("write-ahead-log", "1_restarts.ron", "5_interrupted_checkpoints.ron -n 10");
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_files_of_a_python_node_behave_like_real_ones() {
+    let project = Project::new("files", &[]);
+    project.folder.write("node.py", &fixture("nodes/files.py"));
+    project.folder.write("s.ron", &fixture("nodes/files.ron"));
+    project.expect(0, "sweep s.ron -n 2");
+}

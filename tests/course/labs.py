@@ -2,7 +2,7 @@
 
 A mutant differs from the solution in one place that the skeleton leaves to the student. It
 changes the logic, leaves out some syncs, or adds a bound: it gives up, forgets or drops its log
-after some time or count.
+after some time or count. In a lab with files, it may also swap two calls, or hide their errors.
 
 The bounds are below the limits that each lab's page states. A longer search breaks a mutant with a
 larger bound, but the grader passes it: until its bound, it behaves exactly like the solution.
@@ -10,6 +10,7 @@ larger bound, but the grader passes it: until its bound, it behaves exactly like
 
 import ast
 import copy
+import itertools
 import shlex
 import sys
 import tempfile
@@ -26,6 +27,8 @@ SECONDS = (30, 365 * 86400)
 BOUNDED = "bounded: "
 UNSYNCED = "unsynced: "
 LONG_LOG = "long log: "
+IGNORED = "ignored error: "
+RETRIED = "retried: "
 
 EXPRESSIONS = {
     "self.log.force(": "self.log.write(",
@@ -34,7 +37,12 @@ EXPRESSIONS = {
     " is True": " is not False",
     " > ": " >= ",
     " + 1": "",
+    "'wb'": "'ab'",
+    "'a+b'": "'w+b'",
+    ".read()": ".read(16384)",
 }
+#: The methods that change or sync a file or the directory.
+FILE_CALLS = ("write", "truncate", "sync", "rename", "sync_dir")
 
 # The helpers of mutants. They count per node and boot, like a student's code.
 PRELUDE = """
@@ -54,13 +62,17 @@ def forget(node, store, key, entries=None, seconds=None):
     if len(keys) > entries:
         remove(keys.pop(0))
 
+def is_nth(node, condition):
+    nth = vars(node)["_syncs"] = vars(node).get("_syncs", 0) + 1
+    return condition(nth)
+
 def force_unless(node, condition, other, record, /, step=None, **fields):
     nth = vars(node)["_forces"] = vars(node).get("_forces", 0) + 1
     (other if condition(nth) else node.log.force)(record, **fields)
 """
 
 #: For each lab, the scenarios and assignments with which one seed exceeds every bound of a mutant.
-ENDURANCE = {
+ENDURANCE: dict[str, list[tuple[str, list[str]]]] = {
     "idempotent-consumer": [
         ("5_long_outage.ron", []),
         ("4_late_duplicates.ron", ["faults.disconnect=None", "workload[0][1].until=4s"]),
@@ -79,6 +91,17 @@ ENDURANCE = {
                 "run.for=1000006min",
             ],
         ),
+    ],
+    "write-ahead-log": [("1_restarts.ron", [])],
+}
+#: For each lab with files, the scenarios that are searched with further crashes.
+DISK_FAULTS = {
+    "write-ahead-log": [
+        "3_torn_writes.ron",
+        "5_interrupted_checkpoints.ron",
+        "7_killed_processes.ron",
+        "8_disk_errors.ron",
+        "8_failed_recovery.ron",
     ],
 }
 
@@ -119,6 +142,28 @@ def replace_force(statement: ast.stmt) -> Iterator[tuple[str, list[ast.stmt]]]:
     for kind, method, condition in changes:
         call = f"force_unless(self, lambda nth: {condition}, self.log.{method}, "
         yield kind, statements(source.replace("self.log.force(", call, 1))
+
+
+def file_call(statement: ast.stmt) -> str | None:
+    """Returns the method of a statement that changes or syncs a file, perhaps as a step."""
+    match statement:
+        case ast.If(_, [guarded], []):
+            return file_call(guarded)
+        case ast.Expr(ast.Call(ast.Attribute(owner, method))) if method in FILE_CALLS:
+            return None if ast.unparse(owner) == "self.log" else method
+    return None
+
+
+def weaken_file_call(statement: ast.stmt) -> Iterator[tuple[str, list[ast.stmt]]]:
+    """Ignores or retries a call that fails, or leaves out some syncs."""
+    method, source = file_call(statement), ast.unparse(statement)
+    if method not in ("write", "sync", "sync_dir") or not isinstance(statement, ast.Expr):
+        return
+    yield IGNORED, statements(f"try: {source}\nexcept OSError: pass")
+    if method != "write":
+        yield RETRIED, statements(f"try: {source}\nexcept OSError: {source}")
+        for condition in ("nth == 1", "nth % 3 == 0"):
+            yield UNSYNCED, statements(f"if not is_nth(self, lambda nth: {condition}): {source}")
 
 
 def add_bound(statement: ast.stmt, function: ast.AST) -> Iterator[list[ast.stmt]]:
@@ -184,6 +229,7 @@ class Lab:
             changes = [("", new) for new in change_logic(statement)]
             changes += [(BOUNDED, new) for new in add_bound(statement, function)]
             changes += replace_force(statement)
+            changes += weaken_file_call(statement)
             for kind, new in changes:
                 body[index : index + 1] = new
                 lines = "; ".join(ast.unparse(line).splitlines()[0] for line in new)
@@ -191,16 +237,33 @@ class Lab:
                 body[:] = original
                 yield Mutant(f"{kind}line {statement.lineno} becomes `{lines}`", text)
 
+        for index, (first, second) in enumerate(itertools.pairwise(original)):
+            if file_call(first) and file_call(second):
+                body[index : index + 2] = second, first
+                text = ast.unparse(module)
+                body[:] = original
+                yield Mutant(f"lines {first.lineno} and {second.lineno} are swapped", text)
+
     def searches(self, mutant: Mutant) -> list[Search]:
         (long_log,) = (file.name for file in self.template.glob("*_long_log.ron"))
-        (partial,) = (file.name for file in self.template.glob("*_partial_writes.ron"))
+        has_files = self.name in DISK_FAULTS
+        to_the_end = () if has_files else overrides("faults.disconnect=None")
+        long_search = Search("a long log", long_log, to_the_end, seeds(1))
         if mutant.description.startswith(LONG_LOG) or "entries=" in mutant.description:
-            return [Search("a long log", long_log, overrides("faults.disconnect=None"), seeds(1))]
+            return [long_search]
         if mutant.description.startswith(BOUNDED):
             return [
                 Search(f"a long run of {file}", file, overrides(*assignments), seeds(1))
                 for file, assignments in ENDURANCE[self.name]
             ]
+        if has_files:
+            files = DISK_FAULTS[self.name]
+            crashes = [
+                Search(f"crashes in {it}", it, overrides(CRASHES), seeds(15)) for it in files
+            ]
+            return [*crashes, long_search]
+
+        (partial,) = (file.name for file in self.template.glob("*_partial_writes.ron"))
         network = ['network.latency=LogUniform("100us", "150ms")', "network.duplication=30%"]
         second, third = (file.name for file in sorted(self.template.glob("[23]_*.ron")))
         return [

@@ -10,6 +10,9 @@ use serde_json::{Value, json};
 use std::{cmp::Reverse, fs};
 
 const CONSUMER: &str = "idempotent-consumer";
+/// Each lab, with its points.
+const LABS: [(&str, u32); 4] =
+    [(CONSUMER, 50), ("quorum-register", 60), ("two-phase-commit", 50), ("write-ahead-log", 60)];
 
 impl Project {
     /// Adds a submission to the folder `class`.
@@ -40,7 +43,7 @@ fn parts(grade: &Value) -> &[Value] {
 #[test]
 #[ignore = "slow, and needs Python"]
 fn the_lab_solutions_get_full_marks() {
-    for (lab, points) in [(CONSUMER, 50), ("quorum-register", 60), ("two-phase-commit", 50)] {
+    for (lab, points) in LABS {
         let project = Project::new(&format!("grade-{lab}"), &["--lab", lab]);
         project.folder.write("node.py", &solution(lab));
         let (output, _) = project.grade(0, lab, amount("--seeds 3", "--min-score 100%"));
@@ -51,7 +54,7 @@ fn the_lab_solutions_get_full_marks() {
 #[test]
 #[ignore = "slow, and needs Python"]
 fn each_scenario_takes_its_points_from_a_typical_mistake() {
-    for lab in [CONSUMER, "quorum-register", "two-phase-commit"] {
+    for (lab, _) in LABS {
         let project = Project::new(&format!("wrong-{lab}"), &["--lab", lab]);
         // `mistakes` checks that every mistake fails in a graded seed. Here the grader itself runs
         // the one with the highest seed of each scenario.

@@ -42,6 +42,8 @@ pub(crate) enum Lab {
     QuorumRegister,
     /// Atomic commit that survives crashes and lost messages.
     TwoPhaseCommit,
+    /// A log in files that recovers from torn writes, failed syncs and crashes during recovery.
+    WriteAheadLog,
 }
 
 impl Lab {
