@@ -46,7 +46,12 @@ CASES = {
         "site.conf.task_queues = [kombu.Queue('celery', routing_key='celery'), kombu.Queue('slow', kombu.Exchange('all', 'topic'), 'report.#')]",
     ),
     "long_argument": (CHAIN.format("'x' * 2_000_000", ""), "return len(value)", "2_000_000", ""),
-    "pickle": (CHAIN.format("{1j}", "serializer='pickle'"), "return len(value)", "1", ""),
+    "pickle": (
+        CHAIN.format("{1j}", "serializer='pickle'"),
+        "return len(value)",
+        "1",
+        "site.conf.accept_content = ['json', 'pickle']",
+    ),
     "result": ("check.delay(echo.delay(2).get(timeout=5))", "return value + 1", "3", ""),
     "chord": ("celery.chord([echo.s(1), echo.s(2)])(check.s())", "return value", "[1, 2]", ""),
     "expiry": ("check.apply_async([1], countdown=2, expires=1); check.delay(2)", "pass", "2", ""),

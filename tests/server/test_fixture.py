@@ -193,3 +193,10 @@ def test_a_race_of_oscar_ends_at_serializable(run, environment, stock, schedule,
     assert "1 schedule in" in output
     assert "VIOLATED serial" not in output
     assert re.search("set-up.* came from the cache", output)
+
+
+def test_a_listed_extension_exists(run):
+    options = ("-p", "pytest_splitbrain", "-o", "splitbrain_extensions=bloom")
+    assert "= 1 passed in" in run(
+        RACING / "plain", *options, "cases.py::test_an_untrusted_extension"
+    )

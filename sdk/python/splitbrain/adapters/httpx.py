@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import re
 from types import ModuleType
@@ -9,6 +10,7 @@ from typing import Any
 
 from .. import wire
 from ..app import values
+from ..app.models import Correction
 from ..app.state import PROCESS
 from ..patching import Function
 from ..race import effects
@@ -39,13 +41,33 @@ def asgi_client(application: Function) -> object:
 
     httpx = HTTPX.module("httpx")
     return httpx.AsyncClient(
-        transport=httpx.ASGITransport(application),
+        transport=_with_timeouts(httpx, httpx.ASGITransport(application)),
+        timeout=None,
         base_url="http://testserver",
         # Its requests come from different users.
         cookies=cookiejar.CookieJar(cookiejar.DefaultCookiePolicy(allowed_domains=[])),
         event_hooks={"response": [_mark]},
         trust_env=False,
     )
+
+
+def _with_timeouts(httpx: ModuleType, transport: Any) -> object:
+    """The transport ignores them. As on a server, the application goes on after one."""
+    handle = transport.handle_async_request
+
+    async def handle_in_time(request: Any) -> object:
+        seconds = request.extensions.get("timeout", {}).get("read")
+        if seconds is None or not PROCESS.has(Correction.ASGI_TIMEOUTS):
+            return await handle(request)
+
+        response = asyncio.ensure_future(handle(request))
+        await asyncio.wait([response], timeout=seconds)
+        if not response.done():
+            raise httpx.ReadTimeout("timed out", request=request)
+        return response.result()
+
+    HTTPX.replace(transport, "handle_async_request", handle_in_time)
+    return transport
 
 
 async def _mark(response: Any) -> None:

@@ -29,6 +29,13 @@ class Correction(Enum):
     THREAD_CONTEXT = 4, "A thread runs in the `contextvars` context that Python gives it."
     THREAD_EXCEPTHOOK = 4, "`threading.excepthook` is called."
 
+    ASGI_TIMEOUTS = 5, "The client of `app.asgi` gives up after a timeout that it is given."
+    CELERY_WORKER = 5, "A worker checks `accept_content`, signals a revocation, and denies `get`."
+    REDIS_DETAILS = (
+        5,
+        "`WATCH` sees each write, clients have addresses, and Lua has two calls more.",
+    )
+
     def __init__(self, first_version: int, behaviour: str) -> None:
         self.first_version = first_version
         self.behaviour = behaviour

@@ -151,3 +151,22 @@ def test_an_object_beside_similar_keys(race):
 def test_a_sliding_window(race):
     """passed"""
     race(lambda: client.zadd("window", {str(time.time()): time.time()}))
+
+
+def count_job():
+    server = redis.Redis()
+    server.set("total", int(server.get("total") or 0) + 1)
+
+
+def test_two_workers_of_rq(race):
+    """Violation | redis.total"""
+    import rq
+
+    jobs = rq.Queue(connection=redis.Redis())
+    for _ in range(2):
+        jobs.enqueue(count_job)
+
+    def work():
+        rq.SimpleWorker([jobs], connection=jobs.connection).work(burst=True, max_jobs=1)
+
+    race(work, crashes="off")

@@ -11,11 +11,12 @@ import dataclasses
 import re
 import threading
 from collections.abc import Callable
+from contextvars import ContextVar
 from datetime import datetime, timezone
 from types import ModuleType
 from typing import Any
 
-from ... import guards
+from ... import guards, wire
 from ...app import files
 from ...app.models import Correction
 from ...app.redis import links
@@ -23,6 +24,8 @@ from ...app.state import PROCESS
 from . import CELERY
 
 _REVOKED_FILE = "revoked-tasks"
+#: Whether waiting for a result is an error, as it is in a worker's task.
+_IS_RESULT_DENIED = ContextVar("is_result_denied", default=False)
 
 
 @dataclasses.dataclass
@@ -185,9 +188,31 @@ def warm_up(celery: Any) -> None:
         celery._get_backend()
 
 
+def _deny_results_per_thread() -> None:
+    """Celery has one flag for its process, in which handlers may run beside the tasks here."""
+    results = CELERY.module("celery.result")
+    CELERY.replace(results, "task_join_will_block", _IS_RESULT_DENIED.get)
+    CELERY.replace(results, "_set_task_join_will_block", _IS_RESULT_DENIED.set)
+
+
+def refusal_of_content(celery: Any, message: Message) -> str | None:
+    """Returns the reason for which a worker would discard a message unread."""
+    accepted = CELERY.module("kombu.serialization").prepare_accept_content(
+        celery.conf.accept_content
+    )
+    if not PROCESS.has(Correction.CELERY_WORKER) or accepted is None or message.body[0] in accepted:
+        return None
+    return (
+        f"a worker discards the task {message.request['task']}, because its type "
+        f"{message.body[0]} is not in `accept_content`: add it there, or use another serializer"
+    )
+
+
 def _start_worker() -> None:
     if _WORKER.is_ready is None:
         _WORKER.is_ready = threading.Event()
+        if PROCESS.has(Correction.CELERY_WORKER):
+            _deny_results_per_thread()
         CELERY.module("celery.signals").worker_process_init.send(sender=None)
         _WORKER.is_ready.set()
     _WORKER.is_ready.wait()
@@ -196,6 +221,10 @@ def _start_worker() -> None:
 def run(task: Any, message: Message, hostname: str) -> BaseException | None:
     """Returns the exception with which the task has finally failed."""
     _start_worker()
+    if (refusal := refusal_of_content(task.app, message)) is not None:
+        wire.warn(refusal)
+        return None
+
     args, kwargs, embedded = message.load()
     request = {**message.request, **embedded, "hostname": hostname, "args": args, "kwargs": kwargs}
     lifetime = message.seconds_until("expires", task.app)
@@ -204,8 +233,16 @@ def run(task: Any, message: Message, hostname: str) -> BaseException | None:
         reason = "revoked" if is_revoked else "expired"
         context = CELERY.module("celery.app.task").Context(request)
         task.backend.mark_as_revoked(request["id"], reason, request=context)
+        if PROCESS.has(Correction.CELERY_WORKER):
+            details = {"terminated": False, "signum": None, "expired": not is_revoked}
+            CELERY.module("celery.signals").task_revoked.send(task, request=context, **details)
         return None
-    return trace(task, args, kwargs, request, has_backend=True)
+
+    token = _IS_RESULT_DENIED.set(True)
+    try:
+        return trace(task, args, kwargs, request, has_backend=True)
+    finally:
+        _IS_RESULT_DENIED.reset(token)
 
 
 def trace(

@@ -63,6 +63,10 @@ class Tasks:
         if application not in self._applications or name not in application.tasks:
             reject(f"the task {name} is not known: import its module in the test, or mock the call")
 
+        # A test would pass without ever running the task.
+        if (refusal := broker.refusal_of_content(application, message)) is not None:
+            reject(refusal)
+
         task = application.tasks[name]
         number = next(one for one in itertools.count(1) if not files.read_shared(f"task-{one}"))
         stored = (self._applications.index(application), task.__module__, message)

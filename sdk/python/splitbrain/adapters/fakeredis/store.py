@@ -26,8 +26,10 @@ from fakeredis._socket._resp import convert_to_resp2, extract_command
 from fakeredis.model import is_write_command
 
 from ... import guards
+from ...app.models import Correction
 from ...app.redis import protocol
 from ...app.redis.protocol import Command
+from ...app.state import PROCESS
 
 _DATABASES = 16
 #: fakeredis accepts these, but they would not have their effect.
@@ -41,6 +43,18 @@ _OPTIONAL = "client maint_notifications"
 _BOOKKEEPING = {"auth", "client", "hello", "info", "ping", "script", "select", "unwatch"}
 _MAY_WRITE = {"eval", "evalsha", "fcall", "publish", "spublish"}
 _ACROSS_DATABASES = {"copy", "move", "swapdb"}
+#: fakeredis reports each change that these make, so their key need not be compared with a copy.
+_ADDITIONS = {"hincrby", "hmset", "hset", "lpush", "rpush", "sadd", "xadd", "zadd"}
+#: These change a stream's groups, which Redis does not count as a write of a watched key.
+_OF_GROUPS = ("xack", "xautoclaim", "xclaim", "xgroup", "xreadgroup", "xsetid")
+#: Since Redis 7 a script always replicates its effects, so these calls do nothing.
+_LUA_ADDITIONS = """
+redis.replicate_commands = function() return true end
+redis.set_repl = function() end
+redis.REPL_NONE, redis.REPL_AOF, redis.REPL_ALL = 0, 1, 3
+redis.REPL_REPLICA, redis.REPL_SLAVE = 2, 2
+"""
+_FIRST_CLIENT_PORT = 40_000
 #: A UUID, a token or a time.
 _GENERATED = re.compile(r"[0-9a-f-]{32,}|\d{10,}(\.\d+)?|\d\d:\d\d:\d\d(\.\d+)?")
 
@@ -139,6 +153,10 @@ class Session(FakeSocket):  # type: ignore[misc]
         self._batches = collections.deque[_Batch]()
         self._outputs: list[Output] = []
         self._unsent = b""
+        if PROCESS.has(Correction.REDIS_DETAILS):
+            port = _FIRST_CLIENT_PORT + self._client_info["id"]
+            self._client_info.update(addr=f"127.0.0.1:{port}", laddr="127.0.0.1:6379")
+            self._client_info.setdefault("name", "")
 
     def submit(self, commands: list[Command], request: int | None = None) -> None:
         self._batches.append(_Batch(collections.deque(commands), request))
@@ -171,6 +189,7 @@ class Session(FakeSocket):  # type: ignore[misc]
     def retry(self, now: float) -> bool:
         """Tries a blocking command again. Returns whether it has ended."""
         wait = STORE.waits[self]
+        STORE.save()
         try:
             with self._server.lock:
                 result = wait.attempt(False)
@@ -209,6 +228,8 @@ class Session(FakeSocket):  # type: ignore[misc]
     def _run_command(self, function: Any, signature: Any, arguments: Any, in_script: bool) -> Any:
         name = signature.name
         if is_write_command(name.encode()):
+            if name not in _ADDITIONS:
+                STORE.save()
             is_claim = name == "set" and b"NX" in (one.upper() for one in arguments[2:])
             for key in signature.keys(arguments):
                 STORE.named[Key(self._address, self._db_num, key)].append(name + " nx" * is_claim)
@@ -216,6 +237,13 @@ class Session(FakeSocket):  # type: ignore[misc]
         if name in _ACROSS_DATABASES:
             STORE.name_all(name)
         return result
+
+    def _get_server_runtime(self, server: Any) -> Any:
+        is_new = not hasattr(server, "_lua_runtime")
+        runtime = super()._get_server_runtime(server)
+        if is_new and PROCESS.has(Correction.REDIS_DETAILS):
+            runtime.execute(_LUA_ADDITIONS)
+        return runtime
 
     def _blocking(self, timeout: float | None, attempt: Any, shape: Any = None) -> Any:
         shape = shape or (lambda result: result)
@@ -249,8 +277,10 @@ class Store:
 
     def __init__(self) -> None:
         self._servers: dict[bytes, Any] = {}
-        #: The pickled value and expiry of each key.
-        self.saved: dict[Key, bytes] = {}
+        self._saved: dict[Key, bytes] = {}
+        #: The keys that `_ADDITIONS` have changed since `save`. Pickling a key after each of those
+        #: would take quadratic time.
+        self._unsaved: set[Key] = set()
         self.changes: list[Change] = []
         #: In the order in which Redis serves them.
         self.waits: dict[Session, _Wait] = {}
@@ -259,6 +289,17 @@ class Store:
         self._written: set[Key] = set()
 
     accesses = staticmethod(_accesses)
+
+    @property
+    def saved(self) -> dict[Key, bytes]:
+        """The pickled value and expiry of each key."""
+        self.save()
+        return self._saved
+
+    def save(self) -> None:
+        for key in sorted(self._unsaved):
+            self._saved[key] = pickle.dumps(self.item(key))
+        self._unsaved.clear()
 
     def open_session(self, address: bytes) -> Session:
         return Session(address)
@@ -279,7 +320,8 @@ class Store:
             notify(name)
 
         def on_expiry(name: bytes) -> None:
-            self.saved.pop(Key(address, number, name), None)
+            self._unsaved.discard(Key(address, number, name))
+            self._saved.pop(Key(address, number, name), None)
             self.changes.append(Change(Key(address, number, name), "expired", [], None))
             publish(name)
 
@@ -303,16 +345,43 @@ class Store:
         """Ends a command. Returns whether it has written a key."""
         count = len(self.changes)
         for key in sorted({*self.named, *self._written}):
-            before = self.saved.pop(key, None)
-            if (item := self.item(key)) is not None:
-                self.saved[key] = pickle.dumps(item)
-                if key in self._written or self.saved[key] != before:
-                    self.changes.append(Change(key, "written", self.named[key], request))
-            elif before is not None:
-                self.changes.append(Change(key, "removed", self.named[key], request))
+            if (verb := self._change_of(key)) is not None:
+                self.changes.append(Change(key, verb, self.named[key], request))
         self.named.clear()
         self._written.clear()
         return count < len(self.changes)
+
+    def _change_of(self, key: Key) -> str | None:
+        commands, item = self.named[key], self.item(key)
+        if commands and _ADDITIONS.issuperset(commands) and item is not None:
+            if key not in self._written:
+                return None
+            self._unsaved.add(key)
+            return "written"
+
+        self._unsaved.discard(key)
+        before = self._saved.pop(key, None)
+        if item is None:
+            return None if before is None else "removed"
+        self._saved[key] = pickle.dumps(item)
+        if key in self._written:
+            return "written"
+        if self._saved[key] == before:
+            return None
+        return self._complete_write(key, item)
+
+    def _complete_write(self, key: Key, item: Item) -> str:
+        """Some commands of fakeredis, such as `LMPOP`, change a value in place and do no more."""
+        is_of_groups = all(command.startswith(_OF_GROUPS) for command in self.named[key])
+        if is_of_groups or not PROCESS.has(Correction.REDIS_DETAILS):
+            return "written"
+        database = self.server(key.address).dbs[key.database]
+        with self.server(key.address).lock:
+            database.notify_watch(key.name)
+        if item.value != []:
+            return "written"
+        del database[key.name], self._saved[key]
+        return "removed"
 
     def serve_waiters(self) -> None:
         while served := next((one for one in list(self.waits) if one.retry(time.time())), None):
@@ -339,7 +408,8 @@ class Store:
         self._servers.clear()
         self.waits.clear()
         self.changes.clear()
-        self.saved = dict(keys)
+        self._unsaved.clear()
+        self._saved = dict(keys)
         for key, item in sorted(keys.items()):
             self.server(key.address).dbs[key.database][key.name] = pickle.loads(item)
         for address, cache in scripts.items():
