@@ -250,7 +250,7 @@ impl Protocol for SagaOrchestration {
     const UNDERSTANDS: &'static [RequestKind] =
         &[PLACE_ORDER_REQUEST, RequestKind::Transfer, CANCEL_ORDER_REQUEST, DECIDE_ORDER_REQUEST];
     const EXAMPLE_WORKLOAD: &'static str = r#"Orders(clients: 1, rate: "20/s", until: "2s")"#;
-    const EXAMPLE_CHECKS: &'static str = "Progress";
+    const EXAMPLE_CHECKS: &'static str = "Saga, Progress";
     const PROMISES: Guarantees<Config> = guarantees::GUARANTEES;
     const ALTERNATIVES: &'static [Alternative] = settings::ALTERNATIVES;
     const TIMERS_SCANNED_MAX: usize = 4;

@@ -79,6 +79,7 @@ pub(super) struct CheckGaps {
 pub(super) fn after_loading(registry: &Registry, plan: &mut Plan, root: &SyntaxNode) {
     requests::after_loading(plan, root);
     checks::after_loading(registry, plan);
+    checks::warn_of_unchecked_omissions(registry, plan, root);
     deadlines::after_loading(registry, plan);
     model::after_loading(plan);
     let deploys = plan.catalog.architecture().into_iter().flat_map(|system| &system.deploys);

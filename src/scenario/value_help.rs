@@ -41,6 +41,9 @@ const EXAMPLE_TEXT: &str = "\"name\"";
 /// The number of variants that the help for an unknown one spells out.
 const VARIANT_EXAMPLES_MAX: usize = 3;
 
+/// The largest number of variants that an error lists with their meanings.
+const EXPLAINED_VARIANTS_MAX: usize = 4;
+
 /// The variants that make the best example, because they are valid in most places.
 const PREFERRED_VARIANTS: [&str; 2] = ["Any", "Rest"];
 
@@ -243,6 +246,9 @@ impl<'a> TypedValue<'a> {
                 ("run", _) if self.field.is_empty() => {
                     r#"(for: "5s", quiet_tail: "2s")"#.to_owned()
                 }
+                ("when", _) if self.acts_on_a_message() => {
+                    r#"EachMessage(chance: "10%")"#.to_owned()
+                }
                 ("id" | "title" | "name", _) => format!("\"my_{}\"", field.name),
                 _ => example((field.form)(), 0),
             };
@@ -252,6 +258,12 @@ impl<'a> TypedValue<'a> {
         if !missing.is_empty() {
             error.help = vec![format!("add `{}` between its parentheses", missing.join(", "))];
         }
+    }
+
+    /// Returns whether this is a fault that a time cannot trigger.
+    fn acts_on_a_message(&self) -> bool {
+        let action = self.node.field(self.text, "do").and_then(|it| it.name(self.text));
+        matches!(action, Some("Lose" | "Delay" | "Duplicate"))
     }
 
     /// Shows how to write the variants that hold values, which a list of names does not tell.
@@ -265,6 +277,10 @@ impl<'a> TypedValue<'a> {
             return Some(format!("for a node, write \"{name}\""));
         }
         let described = names::variants_like(choices, name);
+        // A description also has the words of its opposite, so a few choices are all explained.
+        if !described.is_empty() && choices.len() <= EXPLAINED_VARIANTS_MAX {
+            return Some(names::explain_variants(choices));
+        }
         if !described.is_empty() {
             return Some(format!("perhaps {}", described.join(" or ")));
         }

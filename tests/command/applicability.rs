@@ -77,6 +77,29 @@ fn a_restart_is_ruled_out_only_if_no_fault_can_cause_one() {
 }
 
 #[test]
+fn a_repeated_recovery_is_ruled_out_by_a_single_crash() {
+    let registers = r#"Registers(clients: 2, rate: "40/s", keys: 1, until: "400ms")"#;
+    let folder = Folder::new("na_second_restart");
+    folder.write("s.ron", &scenario("Wal()", registers, CRASH, "Recovery"));
+    // Four seeds are too few to tear a write.
+    let options = ["--require-exercised", "recovery.refusal=0"];
+    assert_eq!(not_applicable(&folder, 0, &options), ["recovery.idempotent"]);
+
+    let later = CRASH.replace("\"crash", "\"later").replace("200ms", "350ms");
+    folder.write("s.ron", &scenario("Wal()", registers, &format!("{CRASH}, {later}"), "Recovery"));
+    assert!(not_applicable(&folder, 3, &options).is_empty());
+}
+
+#[test]
+fn an_omitted_step_whose_property_is_not_checked_gets_a_warning() {
+    let folder = two_phase_commit("na_omission", CRASH, "AtomicCommit");
+    let omit = |step| format!(r#"ablate=["{step}"]"#);
+    let check = |step| folder.expect(0, &["check", "s.ron", "--set", &omit(step)]);
+    assert_contains(&check("ForcePromise"), &["can violate `durability`, which no check tests"]);
+    assert!(!check("ForceDecision").contains("which no check tests"));
+}
+
+#[test]
 fn a_fault_that_some_seed_could_miss_rules_nothing_out() {
     let sometimes = r#"(id: "crash", when: Times(count: (0, 200), within: ("0s", "300ms")),
         do: Crash(node: Any, down: "1ms"))"#;

@@ -55,6 +55,27 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
     }
 }
 
+/// Warns about each omitted step whose property is not checked, because a pass says nothing about it.
+pub(super) fn warn_of_unchecked_omissions(registry: &Registry, plan: &mut Plan, root: &SyntaxNode) {
+    // A scenario that expects a violation claims no pass. A user's step may guard an assertion.
+    if !plan.expect.violations().is_empty() || !registry.is_built_in(&plan.protocol) {
+        return;
+    }
+    let span = root.field(&plan.text, "ablate").unwrap_or(root).span;
+    for (index, step) in (0..).zip(plan.catalog.ablatable_steps()) {
+        if !plan.setup.is_ablated(index)
+            || plan.checks.iter().any(|check| check.covers(step.guards))
+        {
+            continue;
+        }
+        let (name, property) = (step.name, step.guards);
+        let message = format!("omitting `{name}` can violate `{property}`, which no check tests");
+        let help = format!("add the check that `splitbrain explain {property}` names");
+        let warning = Diagnostic::warning(Code::NotApplicable, span, message);
+        plan.warnings.push(warning.label("its effect is not checked").help(help));
+    }
+}
+
 pub(super) fn after_run(plan: &Plan, results: &mut [CheckResult]) {
     for check in &plan.checks {
         if let Some(reason) = &check.gaps.inapplicable {

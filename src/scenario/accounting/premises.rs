@@ -177,13 +177,25 @@ impl Plan {
             {
                 "no fault restarts a node"
             }
-            Premise::Fault | Premise::Restart => return Vec::new(),
+            Premise::SecondRestart if self.restarts_once() => {
+                "it needs two restarts, and the scenario has one"
+            }
+            Premise::Fault | Premise::Restart | Premise::SecondRestart => return Vec::new(),
             Premise::NoFault => {
                 let proofs = self.setup.written_rules().iter().filter_map(|it| self.certainty(it));
                 return proofs.map(|proof| (NEEDS_NO_FAULT.to_owned(), proof)).collect();
             }
         };
         vec![(reason.to_owned(), Proof::Text)]
+    }
+
+    /// Returns whether the only cause of a restart is one scripted crash.
+    fn restarts_once(&self) -> bool {
+        let causes: Vec<_> = self.setup.rules.iter().filter(|rule| may_restart(rule)).collect();
+        let [rule] = causes[..] else { return false };
+        !rule.when.is_random()
+            && matches!(rule.what, FaultAction::Crash { .. })
+            && self.restarts_only_by_faults()
     }
 
     /// A system's deploys restart its services, and a user's program can stop its own node.

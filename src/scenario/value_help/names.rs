@@ -75,6 +75,14 @@ pub(super) fn variants_like(choices: &[VariantSchema], name: &str) -> Vec<String
     described.take(GUESSES_MAX).map(|choice| variant_example(choice, 0)).collect()
 }
 
+/// Lists each variant, as it is written and with its meaning.
+pub(super) fn explain_variants(choices: &[VariantSchema]) -> String {
+    let explain = |choice: &VariantSchema| {
+        format!("`{}` ({})", variant_example(choice, 0), first_sentence(choice.meaning))
+    };
+    choices.iter().map(explain).collect::<Vec<_>>().join("; ")
+}
+
 /// Returns whether a description has one of the words of a name such as `failure_rate`.
 fn mentions(description: &str, name: &str) -> bool {
     let stem = |word: &str| word.chars().take(STEM_LENGTH).collect::<String>().to_lowercase();
