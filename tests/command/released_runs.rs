@@ -172,11 +172,11 @@ fn new_recordings_and_shrunk_scenarios_state_the_current_version() {
     folder.call(0, &["run", "s.ron", "--set", "script=(messages: [])", "--record", "s.run"]);
     let recording = read_json(&folder.0.join("s.run"));
     assert_eq!(recording["schema"], "splitbrain.run/2");
-    assert_eq!(recording["version"], 4);
-    assert_eq!(folder.version_after_shrinking("s.run"), "4");
+    assert_eq!(recording["version"], 5);
+    assert_eq!(folder.version_after_shrinking("s.run"), "5");
 
     folder.call(0, &["shrink", "s.ron@1", "--budget", "20", "-o", "shrunk.ron"]);
-    assert_eq!(folder.version_after_shrinking("shrunk.ron@1"), "4");
+    assert_eq!(folder.version_after_shrinking("shrunk.ron@1"), "5");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use redb_4_1::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
 const TABLE: TableDefinition<&[u8], &[u8]> = TableDefinition::new("data");
 
+#[expect(clippy::disallowed_methods, reason = "this is a program of its own")]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let path = std::env::args().nth(1).ok_or("name the file data.db")?;
     let database = Database::open(path)?;
