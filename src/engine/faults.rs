@@ -205,7 +205,8 @@ crate::settings! {
 pub struct SurvivingData {
     /// The number of log records.
     pub records: Option<u32>,
-    /// A bit mask of file sectors, ordered by file and sector. Those after the 64th are lost.
+    /// A bit mask of file sectors, ordered by file and sector. Those after the 64th are lost; before
+    /// version 5 of the models, sector `i` uses bit `i % 64`.
     pub sectors: Option<u64>,
     /// The number of directory changes.
     pub names: Option<u32>,

@@ -96,6 +96,10 @@ impl ConfiguredCheck {
 }
 
 impl Plan {
+    pub(crate) fn checks_property(&self, property: &str) -> bool {
+        self.checks.iter().any(|check| check.covers(property))
+    }
+
     /// Returns the source text of each listed check, such as `NoBlocking(limit: "1s")`.
     pub fn written_checks(&self) -> Vec<&str> {
         let listed = self.checks.iter().filter(|check| check.is_listed());

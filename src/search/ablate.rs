@@ -145,7 +145,7 @@ pub fn ablate(
         params.steps.iter().map(|&step| (step, StepProgress::default())).collect();
     let mut halt = WorkerStopReason::Done;
     for (scenario_index, scenario) in params.places.iter().enumerate() {
-        let is_checked = |step: usize| checks_property(&scenario.plan, catalog.steps[step].guards);
+        let is_checked = |step: usize| scenario.plan.checks_property(catalog.steps[step].guards);
         let mut selected: Vec<usize> =
             (0..by_step.len()).filter(|&index| is_checked(by_step[index].0)).collect();
         selected.retain(|&index| by_step[index].1.detection.is_none());
@@ -220,10 +220,6 @@ impl StepProgress {
             None => StepOutcome::Missed { seeds: self.seeds, others: self.others },
         }
     }
-}
-
-fn checks_property(plan: &Plan, property: &str) -> bool {
-    plan.checks.iter().flat_map(|check| check.properties).any(|known| known.name == property)
 }
 
 /// Runs all seeds once per entry of `steps`, skipping that step. `None` is the control.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   a sweep         draws one image, write by write
-//!   `matrix`        lists the typical ones: all · a prefix · only one · all but one · one torn
+//!   `matrix`        lists the typical ones: all · a prefix · only one · a prefix but one · one torn
 //!   `explore`       tries every version of every atomic unit, or the typical ones if those are too many
 //! ```
 //!

@@ -63,9 +63,7 @@ pub(super) fn warn_of_unchecked_omissions(registry: &Registry, plan: &mut Plan, 
     }
     let span = root.field(&plan.text, "ablate").unwrap_or(root).span;
     for (index, step) in (0..).zip(plan.catalog.ablatable_steps()) {
-        if !plan.setup.is_ablated(index)
-            || plan.checks.iter().any(|check| check.covers(step.guards))
-        {
+        if !plan.setup.is_ablated(index) || plan.checks_property(step.guards) {
             continue;
         }
         let (name, property) = (step.name, step.guards);

@@ -19,13 +19,14 @@ fn kept_by(fault: &mut Fault) -> Option<(&mut Option<Vec<u8>>, &mut Option<u32>)
     }
 }
 
-fn sector_count(draft: &Draft, fault: usize) -> usize {
-    let mut fault = draft.faults[fault].clone();
-    kept_by(&mut fault).and_then(|(sectors, _)| sectors.as_ref()).map_or(0, Vec::len)
-}
-
-fn name_count(draft: &Draft, fault: usize) -> u32 {
-    kept_by(&mut draft.faults[fault].clone()).and_then(|(_, names)| *names).unwrap_or(0)
+/// Returns the numbers of sectors and directory changes that a fault's own fields keep.
+fn kept_counts(fault: &Fault) -> (usize, u32) {
+    match &fault.r#do {
+        FaultSpec::Crash { sectors, names, .. } | FaultSpec::FailForce { sectors, names, .. } => {
+            (sectors.as_ref().map_or(0, Vec::len), names.unwrap_or(0))
+        }
+        _ => (0, 0),
+    }
 }
 
 fn parts_of(draft: &Draft, line: usize) -> Vec<(u32, u32)> {
@@ -51,7 +52,7 @@ impl Shrinker<'_> {
 
     fn minimize_sectors(&mut self, fault: usize) -> bool {
         self.minimize(
-            |draft| sector_count(draft, fault),
+            |draft| kept_counts(&draft.faults[fault]).0,
             |shrinker, range| {
                 shrinker.try_change(|draft| {
                     if let Some((Some(sectors), _)) = kept_by(&mut draft.faults[fault]) {
@@ -64,7 +65,8 @@ impl Shrinker<'_> {
 
     /// Finds the shortest prefix of the directory's changes with which the run fails.
     fn minimize_names(&mut self, fault: usize) -> bool {
-        (0..name_count(&self.best, fault)).any(|count| {
+        let (_, name_count) = kept_counts(&self.best.faults[fault]);
+        (0..name_count).any(|count| {
             self.try_change(|draft| {
                 if let Some((_, names)) = kept_by(&mut draft.faults[fault]) {
                     *names = Some(count);

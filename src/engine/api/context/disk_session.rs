@@ -46,6 +46,7 @@ impl<P: Protocol> Ctx<'_, P> {
 
     /// Ends the process after the effects so far, as a server does when its storage engine returns an
     /// error. It restarts after the `down` of a failed sync, or when a full disk has space again.
+    /// A node that has read damaged data stays down.
     ///
     /// # Panics
     /// If no fault of the disk explains the error. It is then a bug of the storage code.
