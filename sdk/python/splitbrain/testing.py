@@ -19,9 +19,10 @@ from collections.abc import Callable
 from typing import Any
 
 from .adapters.unittest import outside
+from .adapters.unittest.outside import SetupError
 from .launcher.interface import MARK, Race
 
-__all__ = ["Race", "with_race"]
+__all__ = ["Race", "SetupError", "with_race"]
 #: This name makes `unittest` leave the frames of this file out of a traceback.
 __unittest = True
 

@@ -47,7 +47,8 @@ def _count_and_report(count: Function, mock: Any, /, *args: object, **kwargs: ob
 
 
 def _hide_records() -> None:
-    for class_name, names in _RECORDS.items():
-        kind = getattr(sys.modules.get("unittest.mock"), class_name, object)
-        for name in names.split():
-            checking.hide_property(kind, name, _RECORDERS)
+    for module in _MODULES:
+        for class_name, names in _RECORDS.items():
+            kind = getattr(sys.modules.get(module), class_name, object)
+            for name in names.split():
+                checking.hide_property(kind, name, _RECORDERS)

@@ -23,6 +23,7 @@ from ..race.state import TEST
 from .base import Adapter
 from .django import outside as django_outside
 from .django import testing as django_testing
+from .unittest import subtests
 
 PYTEST = Adapter("pytest", "7.0 to 9")
 #: The options that only the user's own pytest acts on, each with the value that turns it off.
@@ -74,8 +75,20 @@ def migrate() -> None:
 def run_test() -> NoReturn:
     host.prepare_for_runner()
     TEST.libraries.opaque_packages.update(("_pytest", "pluggy"))
+    _let_subtests_fail()
     pytest.main(TEST.description.arguments, plugins=[Runner()])
     host.stop("error", f"pytest has ended before the test\n\n{host.printed()}")
+
+
+def _let_subtests_fail() -> None:
+    """The fixture `subtests` is a plugin before pytest 9."""
+    subtests.let_failures_through()
+    if hasattr(pytest, "Subtests"):
+        PYTEST.replace(pytest.Subtests, "test", subtests.transparent)
+    PYTEST.on_import(
+        "pytest_subtests.plugin",
+        lambda plugin: PYTEST.replace(plugin.SubTests, "test", subtests.transparent),
+    )
 
 
 @PYTEST.guard

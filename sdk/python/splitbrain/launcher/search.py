@@ -6,6 +6,7 @@ import contextlib
 import ctypes
 import dataclasses
 import functools
+import multiprocessing
 import os
 import select
 import shlex
@@ -146,7 +147,7 @@ class Search:
         return environment
 
     def _execute(self, arguments: list[str], folder: exchange.Folder) -> Result:
-        prctl = ctypes.CDLL(None).prctl
+        prctl, parent = ctypes.CDLL(None).prctl, os.getppid()
         with tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
             process = subprocess.Popen(
                 arguments,
@@ -161,6 +162,7 @@ class Search:
                 while process.poll() is None and folder.reason_to_stop() is None:
                     # The test's set-up may have frozen the clock, or mocked `time.sleep`.
                     select.select([], [], [], _POLL_SECONDS)
+                    _end_if_orphaned_worker(parent)
                     if not self.options.is_debugging:
                         self.progress.show(self._state(folder.runs()))
             finally:
@@ -209,6 +211,12 @@ def _end_with_parent(prctl: Callable[..., int], parent: int) -> None:
     """Runs in the new process. The kernel then kills it, however the test runner ends."""
     prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     if os.getppid() != parent:
+        os._exit(1)
+
+
+def _end_if_orphaned_worker(parent: int) -> None:
+    """A worker of `manage.py test --parallel` would outlive its killed runner, with the search."""
+    if multiprocessing.parent_process() is not None and os.getppid() != parent:
         os._exit(1)
 
 

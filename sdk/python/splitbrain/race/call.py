@@ -6,6 +6,7 @@ import ast
 import functools
 import gc
 import inspect
+import itertools
 import linecache
 import re
 import sys
@@ -13,6 +14,7 @@ from collections.abc import Callable, Iterable
 from types import FrameType
 from typing import Any, NoReturn
 
+from .. import sources
 from ..app import places
 from ..app.redis import links
 from ..app.scheduler import SCHEDULER, deadline_after
@@ -22,6 +24,7 @@ from .host import reject
 from .state import TEST
 
 ACTORS_MAX = 12
+_LOOPS = (ast.For, ast.AsyncFor, ast.While, ast.ListComp)
 
 
 class Race:
@@ -80,6 +83,26 @@ class Race:
                     f"{line} would be skipped: make the call the last statement. Put assertions "
                     "into `check=`, and mark a known bug with `xfail(raises=Violation)`"
                 )
+        for frame in itertools.takewhile(_is_below_runner, frames[codes.index(self._test) + 1 :]):
+            if sources.is_project(frame.f_code.co_filename) and _is_in_loop(frame):
+                reject(
+                    f"`race` does not return, so the loop at "
+                    f"{places.short_path(frame.f_code.co_filename)}:{frame.f_lineno} would call "
+                    "the test only once: give each variant its own test"
+                )
+
+
+def _is_below_runner(frame: FrameType) -> bool:
+    """Returns whether a caller of the test may be one of its decorators."""
+    return not frame.f_globals.get("__name__", "").startswith(("unittest.case", "_pytest."))
+
+
+def _is_in_loop(frame: FrameType) -> bool:
+    tree = ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))
+    loops = (node for node in ast.walk(tree) if isinstance(node, _LOOPS))
+    # A loop around the function's definition repeats no call.
+    start = frame.f_code.co_firstlineno
+    return any(start <= it.lineno <= frame.f_lineno <= (it.end_lineno or 0) for it in loops)
 
 
 def _skipped_line(frame: FrameType) -> int | None:

@@ -9,10 +9,12 @@ from __future__ import annotations
 import collections
 import contextlib
 import dataclasses
+import functools
 import inspect
 import json
 import os
 import sys
+import types
 from collections.abc import Callable, Container
 from typing import Any, NoReturn
 
@@ -81,11 +83,39 @@ def _state(value: Any, depth: int = 0) -> object:
         items = value.values() if isinstance(value, dict) else value
         return [_state(one, depth + 1) for one in items] if depth < 2 else len(value)
     # The check loads the objects of mappers again.
-    attributes = {} if depth or inspect.ismodule(value) else getattr(value, "__dict__", {})
+    if depth or inspect.ismodule(value):
+        return {}
+    attributes = getattr(value, "__dict__", {})
     if attributes.keys() & TEST.libraries.marker_attributes:
         return None
+    # `setUpTestData` stores its values in the class.
+    attributes = collections.ChainMap(
+        dict(attributes), *(dict(vars(it)) for it in type(value).__mro__)
+    )
     public = {name: _state(one, 2) for name, one in attributes.items() if not name.startswith("_")}
     return {name: state for name, state in public.items() if isinstance(state, int)}
+
+
+def _variables(check: object) -> dict[str, object]:
+    """Returns the variables of a check by their names, and of the helpers in the same file."""
+    if isinstance(check, functools.partial):
+        arguments = {f"argument {number}": one for number, one in enumerate(check.args, 1)}
+        return {**_variables(check.func), **arguments, **check.keywords}
+    if isinstance(check, types.MethodType):
+        return {**_variables(check.__func__), "self": check.__self__}
+    if not isinstance(check, types.FunctionType):
+        return {"self": check}
+
+    variables: dict[str, object] = {}
+    functions = [check]
+    for function in functions:
+        found = inspect.getclosurevars(function)
+        for name, value in {**found.globals, **found.nonlocals}.items():
+            variables.setdefault(name, value)
+            is_helper = type(value) is types.FunctionType and value.__globals__ is check.__globals__
+            if is_helper and value not in functions:
+                functions.append(value)
+    return variables
 
 
 class Check:
@@ -104,10 +134,7 @@ class Check:
         return False
 
     def _read_variables(self) -> dict[str, object]:
-        if not inspect.isfunction(self._function):
-            return {}
-        found = inspect.getclosurevars(self._function)
-        return {name: _state(one) for name, one in {**found.globals, **found.nonlocals}.items()}
+        return {name: _state(one) for name, one in _variables(self._function).items()}
 
     def verify_variables(self) -> None:
         """Call it after an actor or a task, in its fork."""

@@ -83,6 +83,8 @@ def _used_part(value: object, use: _Use) -> tuple[object, str | None]:
         member = inspect.getattr_static(value, use.attributes[0], None)
         if isinstance(member, types.FunctionType):
             return types.MethodType(member, value), None
+        if type(member) is property and member.fget is not None:
+            return types.MethodType(member.fget, value), None
         if not hasattr(type(member), "__get__"):
             value, depth = member, 1
 
@@ -126,6 +128,11 @@ def _is_opaque(kind: type) -> bool:
     return package in _OPAQUE or package in TEST.libraries.opaque_packages
 
 
+def _is_code(member: object) -> bool:
+    """Returns whether a class attribute is a method, a property or a class, and not data."""
+    return hasattr(type(member), "__get__") or issubclass(type(member), type)
+
+
 def _is_plain_test_method(method: types.MethodType) -> bool:
     """A decorator or `super()` passes the test case on in a way that its code does not show."""
     function = method.__func__
@@ -155,7 +162,8 @@ def _referents(value: Any, skips_identifiers: bool) -> Iterator[object]:
         yield from attributes_of(value).values()
         if _is_test_case(value):
             # `setUpTestData` stores its objects in the class.
-            yield from (one for base in kind.__mro__ for one in vars(base).values() if columns(one))
+            for base in kind.__mro__:
+                yield from (one for one in vars(base).values() if not _is_code(one))
         if hasattr(kind, "__slots__"):
             yield from gc.get_referents(value)
 

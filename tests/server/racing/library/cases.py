@@ -403,6 +403,16 @@ def test_a_check_of_a_variable(race, card):
     race(once(lambda: sent.append(1)), check=lambda: len(sent) < 2)
 
 
+def test_a_check_with_a_subtest(race, card, subtests):
+    """Violation | the subtest fails"""
+
+    def check():
+        with subtests.test("part"):
+            raise AssertionError("the subtest fails")
+
+    race(once(lambda: None), check=check)
+
+
 # Mistakes
 
 

@@ -18,6 +18,7 @@ from ...race import host
 from ...race.state import TEST
 from ..base import Adapter
 from ..django import runner as django_runner
+from . import subtests
 
 UNITTEST = Adapter("unittest", "of Python 3.10 or newer")
 
@@ -32,6 +33,7 @@ def migrate() -> None:
 
 def run_test() -> NoReturn:
     django_runner.load_only(_test_id())
+    subtests.let_failures_through()
     UNITTEST.wrap(unittest.TestSuite, "run", _run_only_the_test)
     try:
         _run_command()
@@ -84,10 +86,6 @@ class _Result(unittest.TestResult):
         host.stop("error", f"{host.EARLY_FAILURE}\n\n{self.errors[-1][1]}")
 
     addFailure = addExpectedFailure = addError
-
-    def addSubTest(self, test: unittest.TestCase, subtest: unittest.TestCase, err: Any) -> None:
-        if err is not None:
-            self.addError(test, err)
 
     def addSkip(self, test: unittest.TestCase, reason: str) -> None:
         host.stop("skip", reason)

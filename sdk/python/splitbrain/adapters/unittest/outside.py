@@ -62,7 +62,7 @@ def _search(case: unittest.TestCase, output: Path) -> Search:
     return Search(
         description,
         options,
-        test_command=["python", *start, *kept, case.id()],
+        test_command=["python", *start, *kept, case.id().removeprefix("__main__.")],
         working_directory=Path.cwd(),
         cache_key=" ".join([*start, *(one for one in sys.argv[1:] if one.startswith("--")), *kept]),
         output=output,
