@@ -31,7 +31,10 @@ use super::{
     visited::{InsertOutcome, StateId, VisitedSet},
     world::{ExplorationCoverage, ModelMode},
 };
-use crate::{base::table::Table, explore::prelude::*};
+use crate::{
+    base::{model_version::ModelVersion, table::Table},
+    explore::prelude::*,
+};
 use expander::Successor;
 
 #[doc(hidden)]
@@ -63,6 +66,7 @@ pub struct Frontier {
     /// Results that arrived out of order, keyed by their first state.
     out_of_order: Table<u32, BatchResult>,
     end: Option<Result<SearchEnd, ReplayDiverged>>,
+    resumed_version: Option<ModelVersion>,
 }
 
 /// Running totals over the states expanded so far.
@@ -127,6 +131,7 @@ impl Frontier {
             coverage: ExplorationCoverage::default(),
             out_of_order: Table::new(),
             end: None,
+            resumed_version: None,
         }
     }
 

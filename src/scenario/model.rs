@@ -292,7 +292,8 @@ crate::settings! {
         pub seek: Duration,
         /// The transfer time per sector of a file.
         pub sector: Duration,
-        /// The result of reading data whose sync failed.
+        /// The result of reading data whose sync failed. For code that uses a disk handle, the
+        /// default is `ReadAsNew`.
         pub failed_sync: FailedSync,
     }
 }
@@ -607,7 +608,7 @@ impl<'de> Deserialize<'de> for DurationSpec {
             part.parse::<Duration>().map_err(|e| D::Error::custom(format!("{}: {e}", e.code())))
         };
         match text.split_once("..") {
-            _ if text == "forever" => Ok(Self::Forever),
+            _ if text.eq_ignore_ascii_case("forever") => Ok(Self::Forever),
             None => parse(&text).map(|span| Self::Between(span, span)),
             Some((min, max)) => Ok(Self::Between(parse(min)?, parse(max)?)),
         }

@@ -72,8 +72,8 @@ pub struct Draft {
     /// The client requests, in time order.
     pub operations: Vec<ScriptedRequest>,
     /// The custom requests in scenario syntax, keyed by operation number. Operations are counted
-    /// from 1; key 0 holds the `links` and `labels` of the network, if it has any. The last two
-    /// keys hold the scenario's `crash_images` and `version`, unless those have their defaults.
+    /// from 1; key 0 holds the `links` and `labels` of the network, if it has any. The last three
+    /// keys hold what the scenario states of `disk.failed_sync`, `crash_images` and `version`.
     pub words: Table<u32, String>,
     /// The fault rules.
     pub faults: Vec<Fault>,
@@ -97,6 +97,8 @@ const NETWORK_OVERRIDES: u32 = 0;
 /// The key of an earlier version than the current one, for the same reason.
 const VERSION: u32 = u32::MAX;
 const CRASH_IMAGES: u32 = u32::MAX - 1;
+/// Present if the text must state `failed_sync`, even with its default value.
+const FAILED_SYNC: u32 = u32::MAX - 2;
 
 impl Draft {
     /// Returns the section `crash_images`, without the lines of faults that have been removed.
@@ -120,6 +122,11 @@ impl Draft {
             images.kept.extend_from_slice(lines);
             self.set_crash_images(&images);
         }
+    }
+
+    /// Makes the text state `failed_sync`, whose absence has a meaning of its own behind a disk handle.
+    pub(crate) fn state_failed_sync(&mut self) {
+        self.words.insert(FAILED_SYNC, String::new());
     }
 
     /// Sets the version that the text states.
@@ -147,7 +154,7 @@ impl Draft {
     /// Numbers the operations from 1, in order. Each keeps its custom request.
     pub(crate) fn renumber_operations(&mut self) {
         let mut old = std::mem::take(&mut self.words);
-        for key in [NETWORK_OVERRIDES, CRASH_IMAGES, VERSION] {
+        for key in [NETWORK_OVERRIDES, FAILED_SYNC, CRASH_IMAGES, VERSION] {
             self.words.extend(old.remove(&key).map(|text| (key, text)));
         }
         for (request, number) in self.operations.iter_mut().zip(1..) {
@@ -222,7 +229,7 @@ impl Draft {
                 push_fmt(&mut text, format_args!(", {name}: \"{latency}\""));
             }
         }
-        if *failed_sync != FailedSync::default() {
+        if *failed_sync != FailedSync::default() || self.words.contains_key(&FAILED_SYNC) {
             push_fmt(&mut text, format_args!(", failed_sync: {failed_sync:?}"));
         }
         text + ")"

@@ -108,6 +108,18 @@ fn a_released_checkpoint_resumes_and_reaches_every_state() {
     assert_eq!(report["generated"], 26507);
 }
 
+#[test]
+fn a_released_checkpoint_cannot_pass_a_protocol_with_files() {
+    let folder = Folder::new("checkpoint_of_files").with_released("d3be1a48/checkpoint");
+    let explore = "explore log.ron --operations 1 --crashes 1";
+    folder.call(0, &explore.split(' ').collect::<Vec<_>>());
+
+    let resume = format!("{explore} --checkpoint log.checkpoint");
+    let (_, stderr) = folder.call(3, &resume.split(' ').collect::<Vec<_>>());
+
+    assert!(stderr.contains("resuming from") && stderr.contains("fewer crash images"), "{stderr}");
+}
+
 /// `race --output` wrote `finding.ron`, and `finding.run` is the release's recording of it.
 #[test]
 fn a_released_finding_of_race_keeps_its_violation_and_its_recording() {

@@ -142,7 +142,11 @@ impl Core {
     fn crash_after_error(&mut self, node: NodeId) -> PendingCrash {
         let calls = self.storage(node).calls;
         if let Some(failure) = calls.failed_sync {
-            return self.crash_after_failed_sync(failure);
+            let mut crash = self.crash_after_failed_sync(failure);
+            if !self.setup.script.crashes.states_failed_sync {
+                crash.mode = CrashMode::KeepCache;
+            }
+            return crash;
         }
         // Damaged files need an operator, so only the quiet tail starts the node again.
         let fault = calls.full.or(calls.damaged_by.map(|rule| (Time::MAX, rule)));

@@ -50,13 +50,21 @@ pub(crate) struct CrashModel {
     pub(crate) atomic_bytes: u32,
     /// Whether the run has `Correction::AllCrashImages`.
     pub(crate) has_all_images: bool,
+    /// Whether the scenario sets `disk.failed_sync`. If not, code that stops at the error of a disk
+    /// handle restarts only its process, as a real server does.
+    pub(crate) states_failed_sync: bool,
     /// The scripted images, by the hash of a fault rule's id.
     pub(crate) scripted: Table<u64, Vec<KeptWrite>>,
 }
 
 impl Default for CrashModel {
     fn default() -> Self {
-        Self { atomic_bytes: SECTOR_BYTES as u32, has_all_images: true, scripted: Table::new() }
+        Self {
+            atomic_bytes: SECTOR_BYTES as u32,
+            has_all_images: true,
+            states_failed_sync: false,
+            scripted: Table::new(),
+        }
     }
 }
 

@@ -17,6 +17,7 @@ use super::{
     identity::{exploration_id, is_id_of},
 };
 use crate::{
+    base::model_version::ModelVersion,
     engine::untimed::{CrashCoverage, HandlerKey},
     explore::{
         breadth_first::{SearchEnd, SearchOptions},
@@ -73,6 +74,9 @@ struct Header {
     reading_clocks: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_omitted_images: bool,
+    /// The version of the models. Releases up to d3be1a48 state none.
+    #[serde(default)]
+    version: Option<ModelVersion>,
 }
 
 impl Frontier {
@@ -103,6 +107,7 @@ impl Frontier {
             exercised: exercised.iter().map(|name| (*name).to_owned()).collect(),
             reading_clocks: reading_clocks.iter().map(|name| (*name).to_owned()).collect(),
             has_omitted_images: self.coverage.has_omitted_images,
+            version: Some(plan.version()),
         };
         let mut to = Crc32cWriter::new(to);
         writeln!(to, "{}", serde_json::to_string(&header)?)?;
@@ -147,9 +152,20 @@ impl Frontier {
             return Err(ResumeError::Damaged);
         }
         let reached = header.restore_coverage(plan).ok_or(ResumeError::Other)?;
+        frontier.resumed_version = Some(header.version.unwrap_or(ModelVersion::UNSTATED));
         let Header { expanded, generated, terminal, level_ends, .. } = header;
         let merged = SearchTotals { expanded, generated, terminal };
         Ok(Self { level_ends, dispatched: expanded, merged, coverage: reached, ..frontier })
+    }
+
+    /// Returns the version of the models under which a resumed search began.
+    pub(crate) fn resumed_version(&self) -> Option<ModelVersion> {
+        self.resumed_version
+    }
+
+    /// Records that the states so far lack some crash images, so that the search cannot pass.
+    pub(crate) fn note_omitted_images(&mut self) {
+        self.coverage.has_omitted_images = true;
     }
 }
 

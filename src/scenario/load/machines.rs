@@ -56,6 +56,9 @@ impl super::Loader<'_> {
         }
         // The loader may still simulate a scenario that has errors.
         let images = if self.errors.is_empty() { images } else { CrashImages::default() };
-        images.model(self.version())
+        let disk = self.root.field(self.text, "disk");
+        let states_failed_sync =
+            disk.is_some_and(|it| it.field(self.text, "failed_sync").is_some());
+        CrashModel { states_failed_sync, ..images.model(self.version()) }
     }
 }

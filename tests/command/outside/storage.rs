@@ -152,6 +152,19 @@ fn a_handle_keeps_its_rules_under_crashes_and_failed_syncs() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_failed_sync_restarts_the_machine_only_if_the_scenario_says_so() {
+    let sweep = with_bug("sweep small_log.ron -n 300", "TrustedPageCache");
+    let reboots = "--set disk=(failed_sync:LostWithTheNode)";
+    failures(&sweep);
+    STORAGE.run(&format!("{sweep} {reboots}"), 0);
+
+    STORAGE.run(&format!("shrink {TORN_RECORD} {reboots} -o reboots.ron"), 0);
+    let saved = fs::read_to_string(STORAGE.home.join("reboots.ron")).unwrap();
+    assert!(saved.contains("failed_sync: LostWithTheNode"), "{saved}");
+}
+
+#[test]
 fn a_disk_beyond_its_limit_stops_the_run() {
     let stopped = screen("run counter.ron --set protocol.reserves=9000000000000", 3);
     assert!(stopped.contains("limit of 256 MiB"), "{stopped}");

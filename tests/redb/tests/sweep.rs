@@ -84,11 +84,15 @@ fn the_old_release_loses_a_write_if_its_repair_of_a_torn_header_is_interrupted()
         let (_, rest) = story.split_once(start).expect("the witness has these words");
         rest.split(' ').next().expect("a word follows")
     };
-    let lost =
-        format!("key{} = {}", word_after("value of key "), word_after("acknowledged value is "));
+    let key = word_after("value of key ");
+    let recovered = word_after(&format!("value of key {key} is "));
+    assert_ne!(recovered, word_after("acknowledged value is "));
+
     let opened = example("open", &[&file]);
     assert!(opened.status.success());
-    assert!(!String::from_utf8_lossy(&opened.stdout).lines().any(|line| line == lost));
+    let listing = String::from_utf8_lossy(&opened.stdout);
+    let stored = listing.lines().find_map(|line| line.strip_prefix(&format!("key{key} = ")));
+    assert_eq!(stored.unwrap_or("none"), recovered, "{listing}");
 }
 
 #[test]

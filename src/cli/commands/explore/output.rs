@@ -107,7 +107,7 @@ impl ExplorationView<'_> {
         }
         if self.model.has_omitted_images() {
             return Verdict::Inconclusive(unmet(
-                "a crash had too many images to try all; the typical ones show no violation",
+                "a crash had too many images to try all, or the checkpoint lacks some; those tried show no violation",
             ));
         }
         match expected.iter().find(|property| is_checked(property)) {

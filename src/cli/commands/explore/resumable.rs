@@ -10,11 +10,12 @@
 
 use super::{Arguments, search_with_progress, skipped_fields, threads};
 use crate::{
-    base::text::plural::plural,
+    base::{ids::Seed, model_version::Correction, text::plural::plural},
     cli::{
         prelude::*,
         support::{file_io, panics::catch_panic, threads::thread_count},
     },
+    engine::observe::trace::{Recording, TraceKind},
     explore::{
         breadth_first::{ExploreResult, breadth_first},
         frontier::{Frontier, ResumeError},
@@ -50,7 +51,14 @@ pub(super) fn explore_scenario(
     arguments: &Arguments,
     plan: &Plan,
 ) -> Result<SearchResult, SearchError> {
-    let resumed = resume(arguments, plan).map_err(SearchError::Checkpoint)?;
+    let mut resumed = resume(arguments, plan).map_err(SearchError::Checkpoint)?;
+    if let Some(frontier) = resumed.as_mut().filter(|it| lacks_images(it, arguments, plan)) {
+        frontier.note_omitted_images();
+        environment.eprint(
+            "warning: an earlier release wrote this checkpoint, and tried fewer crash images of \
+             files; for a conclusive pass, delete it and search again\n",
+        );
+    }
     // A depth counts single steps, which only the unreduced search has.
     let is_reduced = resumed.as_ref().map_or(arguments.depth.is_none(), Frontier::is_reduced);
     if is_reduced && arguments.depth.is_some() {
@@ -123,6 +131,22 @@ fn explore_sequentially(
             if model.refused().is_some() { ControlFlow::Break(()) } else { watch(progress) }
         })
     })
+}
+
+/// Returns whether a resumed search began without crash images that this scenario can have.
+fn lacks_images(frontier: &Frontier, arguments: &Arguments, plan: &Plan) -> bool {
+    let is_earlier =
+        frontier.resumed_version().is_some_and(|it| !it.has(Correction::AllCrashImages));
+    is_earlier
+        && plan.version().has(Correction::AllCrashImages)
+        && arguments.world_options().budgets.crashes > 0
+        && may_write_files(plan)
+}
+
+/// A protocol does not declare that it has files, so one run must show it.
+fn may_write_files(plan: &Plan) -> bool {
+    let run = catch_panic(|| plan.runner().run(Seed(1), Recording::Full));
+    run.map_or(true, |run| run.entries.iter().any(|entry| entry.kind == TraceKind::FileWrite))
 }
 
 /// Loads the frontier from the checkpoint. Returns `None` if there is no checkpoint file.
