@@ -13,7 +13,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use crate::amount::amount;
 use splitbrain::{
     base::{
         settings::SettingsSchema,
@@ -179,14 +178,10 @@ fn the_first_readme_example_matches_the_actual_output() {
     let (before, rest) = readme.split_once("```text\n").unwrap();
     let (shown, after) = rest.split_once("```").unwrap();
     // `book.rs` does not rewrite the README, so that two tests never write one file.
-    // Its `why` takes too long for the quick amount.
-    let after = match amount(false, true) {
-        true => crate::book::regenerate_transcripts("README.md", after).0,
-        false => after.to_owned(),
-    };
+    let (after, _) = crate::book::regenerate_transcripts("README.md", after);
     assert!(
-        after.contains("with FOR UPDATE on accounts"),
-        "the `why` command must suggest the row lock:\n{after}"
+        after.contains("seed 5\nVIOLATED  atomic_commit.agreement"),
+        "the sweep must find the seed that the text goes on with:\n{after}"
     );
     let now = format!("{before}```text\n{stdout}```{after}");
     if std::env::var_os("SPLITBRAIN_BLESS").is_some() {
@@ -286,7 +281,7 @@ fn the_first_commands_in_the_readme_run_as_typed() {
     let readme = readme();
     let cells = readme.lines().filter_map(|line| line.split_once("| `splitbrain "));
     let commands: Vec<&str> = cells.map(|(_, rest)| rest.split('`').next().unwrap()).collect();
-    assert_eq!(commands.len(), 5, "{commands:?}");
+    assert_eq!(commands.len(), 3, "{commands:?}");
     for line in commands {
         let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         // `judge` reads a sample from the clone, which contains a write skew.
