@@ -13,6 +13,7 @@
 //! Limits: a schema does not say which fields have defaults, so an example may set more than needed.
 
 mod names;
+mod steps;
 
 use super::{chaos, model::Scenario};
 use crate::{
@@ -82,6 +83,10 @@ pub(super) fn add(
         is_kept
     });
 
+    if let Some(protocol) = protocol {
+        steps::check_ablate(protocol, text, root, errors);
+    }
+
     for error in errors {
         // A name that is only misspelt already has its correction, unless it is a workload: the
         // nearest one may not suit the protocol.
@@ -96,9 +101,15 @@ pub(super) fn add(
             Code::MissingField => value.help_with_missing_fields(error, protocol),
             Code::UnknownField => match renamed.iter().find(|(span, _)| *span == error.span) {
                 Some((_, help)) => error.help.push(help.clone()),
-                None => error.help.extend(value.help_with_unknown_field(error.span)),
+                None => {
+                    add_guesses(error, value.help_with_unknown_field(error.span));
+                    let protocol = protocol.filter(|_| value.field == "protocol");
+                    error.help.extend(
+                        protocol.and_then(|it| steps::help_with_setting(it, value, error.span)),
+                    );
+                }
             },
-            Code::UnknownVariant => error.help.extend(value.help_with_unknown_variant()),
+            Code::UnknownVariant => add_guesses(error, value.help_with_unknown_variant()),
             Code::WrongType if error.help.is_empty() || !value.converted().is_empty() => {
                 error.help = vec![value.replacement()];
             }
@@ -108,6 +119,17 @@ pub(super) fn add(
         if is_choice && value.field == "service" && name == Some("SagaOrchestration") {
             error.help.push(OWN_SERVICES.to_owned());
         }
+    }
+}
+
+/// Adds the guesses that follow from a name's meaning. They replace one from its spelling alone.
+fn add_guesses(error: &mut Diagnostic, guesses: impl IntoIterator<Item = String>) {
+    for guess in guesses {
+        for help in error.help.iter_mut().filter(|help| help.starts_with("did you mean")) {
+            let list = help.split_once("? ").map(|(_, list)| list.to_owned());
+            *help = list.expect("the list of names follows the question");
+        }
+        error.help.push(guess);
     }
 }
 
@@ -270,7 +292,14 @@ impl<'a> TypedValue<'a> {
     fn help_with_unknown_variant(&self) -> Option<String> {
         let Schema::Choices(choices) = unwrapped(self.schema) else { return None };
         let name = self.node.name(self.text)?;
-        if suggest(name, choices.iter().map(|choice| choice.name)).is_some() {
+        let refitted = self.in_other_variants(choices);
+        let nearest = suggest(name, choices.iter().map(|choice| choice.name));
+        if !refitted.is_empty()
+            && !refitted.iter().any(|it| nearest.is_some_and(|near| it.starts_with(near)))
+        {
+            return Some(format!("perhaps {}", refitted.join(" or ")));
+        }
+        if nearest.is_some() && !names::has_synonym_among(choices, name) {
             return None;
         }
         if self.node.body.is_none() && choices.iter().any(|choice| choice.name == "Node") {
@@ -393,7 +422,8 @@ impl<'a> TypedValue<'a> {
 
     fn as_variant(&self, choices: &[VariantSchema]) -> Vec<String> {
         if self.node.name.is_some() {
-            return Vec::new();
+            let is_known = written_variant(choices, self.text, self.node).is_some();
+            return if is_known { Vec::new() } else { self.in_other_variants(choices) };
         }
         let names: Vec<&str> = choices.iter().map(|choice| choice.name).collect();
         let word = match self.written() {
@@ -430,6 +460,18 @@ impl<'a> TypedValue<'a> {
             forms.insert(0, format!("[{}]", self.written()));
         }
         forms
+    }
+
+    /// Returns the variants that can hold the quantity of an unknown one, such as `Every("1s")`.
+    fn in_other_variants(&self, choices: &[VariantSchema]) -> Vec<String> {
+        let [node] = self.node.items() else { return Vec::new() };
+        let payload = Self { node, ..*self };
+        let holds_it = |choice: &&VariantSchema| {
+            let Schema::Tuple([only]) = choice.holds else { return false };
+            only().quantity() != Some(Quantity::Text) && payload.matches(only())
+        };
+        let fitting = choices.iter().filter(holds_it);
+        fitting.map(|choice| format!("{}({})", choice.name, payload.written())).collect()
     }
 
     /// Returns whether the value as it is written is valid for a scalar or a list of scalars.

@@ -84,6 +84,9 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
     };
     draft.set_version(plan.version());
     draft.set_crash_images(&CrashImages { atomic_bytes: setup.script.crashes.atomic_bytes, kept });
+    if setup.script.crashes.states_failed_sync {
+        draft.state_failed_sync();
+    }
     draft
 }
 

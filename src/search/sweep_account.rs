@@ -115,6 +115,7 @@ pub(crate) fn of_sweep(
 ) -> Account {
     let mut account = Account::of(plan);
     add_exemptions(&mut account, header, &result.tally, &plan.exemptions());
+    add_mistakes(&mut account, plan, &result.tally);
     let may_rerun = result.ending != SweepStopReason::Interrupted && result.tally.seeds > 0;
     if let Some(first) = header.seeds.block(0).next().filter(|_| may_rerun) {
         // The sweep has reported any panic.
@@ -167,6 +168,18 @@ fn add_exemptions(
             account.not_applicable.push(NotApplicable { property: property.clone(), reason });
         } else if counts.exercised + counts.unknown == 0 {
             account.impossible.extend(known.map(NotApplicable::from));
+        }
+    }
+}
+
+/// Adds the properties that no seed exercised because of a mistake in the scenario.
+fn add_mistakes(account: &mut Account, plan: &Plan, stats: &SweepStats) {
+    for lacking in plan.ruled_out_by_mistake() {
+        let mut explained = account.not_applicable.iter().chain(&account.impossible);
+        let is_explained = explained.any(|it| it.property == lacking.property);
+        let counts = stats.properties.get(&lacking.property);
+        if !is_explained && counts.is_some_and(|it| it.exercised + it.unknown == 0) {
+            account.impossible.push(lacking);
         }
     }
 }

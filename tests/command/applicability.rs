@@ -109,6 +109,26 @@ fn a_fault_that_some_seed_could_miss_rules_nothing_out() {
 }
 
 #[test]
+fn a_missing_quiet_tail_is_named_instead_of_asking_for_more_seeds() {
+    let folder = two_phase_commit("na_tail", CRASH, "Progress");
+    let output = folder.expect(3, &["sweep", "s.ron", "-n", "4", "--set", r#"run=(for: "2s")"#]);
+    assert_contains(&output, &["`run.quiet_tail`", "cannot help"]);
+}
+
+#[test]
+fn a_guard_passes_in_ci_once_its_bug_is_fixed() {
+    let crashes = r#"(id: "crash", when: Before(event: Send("Decide"), nth: 2), do: Crash(node: Actor, down: "50ms", keeps: 0))"#;
+    let folder = two_phase_commit("na_guard", crashes, "AtomicCommit");
+    let bug = r#"ablate=["ForceDecision"]"#;
+    folder.expect(0, &["shrink", "s.ron", "--set", bug, "--guard", "-o", "guard.ron"]);
+
+    let ci = ["sweep", "guard.ron", "-n", "4", "--violations-once"];
+    folder.expect(1, &ci);
+    let output = folder.expect(0, &[&ci[..], &["--set", "ablate=[]"]].concat());
+    assert_contains(&output, &["n/a", "atomic_commit.termination"]);
+}
+
+#[test]
 fn a_property_that_the_user_names_must_be_exercised() {
     let folder = two_phase_commit("na_named", CRASH, "AtomicCommit");
     let required = ["--require-exercised", "atomic_commit.nontriviality=1"];

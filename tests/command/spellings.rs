@@ -76,6 +76,8 @@ fn a_wrong_value_gets_one_error_whose_help_repairs_it() {
         (r#"rate: "20/s""#, "rate: 20", r#""20/s""#),
         (r#"loss: "5%""#, "loss: 0.05", r#""5%""#),
         (r#"down: "50ms""#, "down: 50", r#""50ms""#),
+        (r#"down: "50ms""#, "down: Forever", r#""Forever""#),
+        (r#"Every("1s")"#, r#"Interval("1s")"#, r#"Every("1s")"#),
         (r#"down: "50ms""#, r#"down: Uniform("1ms", "5ms")"#, r#""1ms..5ms""#),
         (r#"latency: "5ms""#, r#"latency: "1ms..5ms""#, r#"Uniform("1ms", "5ms")"#),
         (r#"when: At("500ms")"#, r#"when: "500ms""#, r#"At("500ms")"#),
@@ -108,11 +110,50 @@ fn an_unknown_name_gets_one_error_whose_help_has_the_text_that_was_meant() {
         (r#"down: "50ms""#, r#"for: "50ms""#),
         (r#"latency: "5ms""#, r#"delay: "5ms""#),
         (r#"loss: "5%""#, r#"drop: "5%""#),
+        ("w: 3", "write_quorum: 3"),
+        ("r: 3", "read_quorum: 3"),
     ] {
         let errors = loaded(&replaced(right, wrong)).err().unwrap();
         let [error] = &errors[..] else { panic!("{wrong}: {errors:?}") };
         assert_contains(&error.help.join("\n"), &[&format!("`{right}`")]);
     }
+}
+
+/// Returns the help of all errors of a scenario.
+fn help_of(text: &str) -> String {
+    let errors = loaded(text).err().unwrap();
+    errors.into_iter().flat_map(|error| error.help).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn a_fault_with_another_usual_name_is_offered_under_ours() {
+    for (wrong, right) in [
+        ("Drop", "perhaps Lose"),
+        ("FsyncError", "perhaps FailForce("),
+        ("TornWrite", "perhaps Crash("),
+        ("ClockSkew", "perhaps JumpClock("),
+    ] {
+        assert_contains(&help_of(&replaced("do: Crash", &format!("do: {wrong}"))), &[right]);
+    }
+}
+
+#[test]
+fn a_field_beside_the_value_that_it_belongs_to_is_moved_into_it() {
+    let text = replaced(r#", down: "50ms")"#, r#"), down: "50ms""#);
+    assert_contains(&help_of(&text), &[r#"move `down: "50ms"` into `Crash(…)`"#]);
+}
+
+#[test]
+fn a_setting_that_is_a_step_points_to_ablate() {
+    let text = r#"Scenario(title: "t", protocol: Wal(checksums: false), run: (for: "1s"))"#;
+    assert_contains(&help_of(text), &[r#"`ablate: ["Checksum"]`"#]);
+}
+
+#[test]
+fn a_wrong_setting_does_not_hide_an_unknown_step() {
+    let text = r#"Scenario(title: "t", protocol: Wal(sync: Every("1s")), ablate: ["VerifyChecksum"],
+        run: (for: "1s"))"#;
+    assert_contains(&help_of(text), &[r#"`acknowledge: Interval("1s")`"#, "perhaps `Checksum`"]);
 }
 
 #[test]

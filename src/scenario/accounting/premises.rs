@@ -18,7 +18,7 @@ use crate::{
     checkers::{Premise, selection::ONLY},
     engine::{
         api::guarantees::ScenarioInputs,
-        faults::{FaultAction, FaultCondition, FaultRule, Swarm},
+        faults::{FaultAction, FaultCondition, FaultRule, Swarm, script::ScriptFallback},
     },
     scenario::{
         plan::{ConfiguredCheck, Plan},
@@ -37,6 +37,8 @@ const CERTAIN_INJECTIONS: u64 = 20;
 const USEFUL_WITHOUT_PREMISE: [&str; 3] = ["Durability", "NoBlocking", "Staleness"];
 
 const NEEDS_NO_FAULT: &str = "it applies only to runs without faults";
+const NEEDS_QUIET_TAIL: &str =
+    "it needs `run.quiet_tail`, a period without faults at the end, such as \"2s\"";
 
 /// A property that a scenario may rule out.
 #[derive(Clone, Debug)]
@@ -236,11 +238,34 @@ impl Plan {
         // The user wrote the properties of `Rules`, and a system has `intended` for its idle parts.
         let comes_with_check = check.entry.properties.iter().any(|info| info.name == property);
         let is_standard = check.gaps.is_built_in && comes_with_check && !self.catalog.is_system();
-        // A forgotten `quiet_tail` is a mistake, which leaves liveness unchecked.
-        let lacks_quiet_tail = checker.eventual().contains(&property)
-            && !setup.rules.is_empty()
-            && setup.heal_at.is_none();
-        is_fixed && is_standard && !lacks_quiet_tail
+        // A forgotten `quiet_tail` is a mistake, which leaves liveness unchecked. A shrunk script has
+        // none on purpose: it ends with the failure that it guards against.
+        let is_script = setup.script.otherwise == ScriptFallback::Calm;
+        let lacks_quiet_tail = checker.eventual().contains(&property) && self.has_endless_faults();
+        is_fixed && is_standard && (is_script || !lacks_quiet_tail)
+    }
+
+    fn has_endless_faults(&self) -> bool {
+        !self.setup.rules.is_empty() && self.setup.heal_at.is_none()
+    }
+
+    /// Returns the properties that a mistake keeps from being checked: a check that does not suit the
+    /// protocol, or a missing quiet tail.
+    pub(crate) fn ruled_out_by_mistake(&self) -> Vec<NotApplicable> {
+        let mut all = Vec::new();
+        for (check, checker) in self.checks.iter().zip(self.checkers()) {
+            for property in check.properties.iter().map(|info| info.name) {
+                let lacks_tail =
+                    checker.eventual().contains(&property) && self.has_endless_faults();
+                let reason = match &check.gaps.inapplicable {
+                    Some(reason) => reason.clone(),
+                    None if lacks_tail => NEEDS_QUIET_TAIL.to_owned(),
+                    None => continue,
+                };
+                all.push(NotApplicable { property: property.to_owned(), reason });
+            }
+        }
+        all
     }
 }
 

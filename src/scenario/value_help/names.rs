@@ -3,6 +3,7 @@
 //! ```text
 //!   Quorum(replicas: 3)       a word of a field's description     `n: 3`
 //!   Pause(down: "1s")         the one field that is missing       `for: "1s"`
+//!   (do: Pause(…), for: "1s") a field of a value inside          move it into `Pause(…)`
 //!   WriteAheadLog(), Saga()   initials, or the start of a name    `Wal`, `SagaOrchestration`
 //!   TwoPC()                   the start of each word of a name    `TwoPhaseCommit`
 //! ```
@@ -26,10 +27,17 @@ const STEM_LENGTH: usize = 5;
 const GUESSES_MAX: usize = 3;
 
 /// Words that people use in names, each with the one that descriptions use.
-const SYNONYMS: [(&str, &str); 7] = [
+const SYNONYMS: [(&str, &str); 14] = [
     ("count", "number"),
     ("delay", "latency"),
     ("drop", "loss"),
+    ("drop", "lose"),
+    ("error", "failed"),
+    ("every", "timer"),
+    ("kill", "crash"),
+    ("restart", "crash"),
+    ("retries", "attempts"),
+    ("retries", "retry"),
     ("flush", "sync"),
     ("fsync", "sync"),
     ("nodes", "replicas"),
@@ -69,10 +77,44 @@ fn words_of(name: &str) -> Vec<String> {
     words
 }
 
-/// Returns the variants whose descriptions have a word of `name`, as they are written.
+/// Returns the candidates with the highest score, unless that is 0.
+pub(super) fn best<T>(
+    candidates: impl IntoIterator<Item = T>,
+    score: impl Fn(&T) -> usize,
+) -> Vec<T> {
+    let mut all: Vec<T> = candidates.into_iter().collect();
+    let highest = all.iter().map(&score).max().unwrap_or_default();
+    all.retain(|candidate| highest > 0 && score(candidate) == highest);
+    all
+}
+
+/// Rates how well a known name and its description match `name`. A word of the known name says more
+/// than one of its description.
+pub(super) fn likeness(known: &str, description: &str, name: &str) -> usize {
+    2 * shared_words(&words_of(known).join(" "), name) + shared_words(description, name)
+}
+
+/// Returns the variants that have the most words of `name`, as they are written.
 pub(super) fn variants_like(choices: &[VariantSchema], name: &str) -> Vec<String> {
-    let described = choices.iter().filter(|choice| mentions(choice.meaning, name));
-    described.take(GUESSES_MAX).map(|choice| variant_example(choice, 0)).collect()
+    let described = best(choices, |choice| likeness(choice.name, choice.meaning, name));
+    described.iter().take(GUESSES_MAX).map(|choice| variant_example(choice, 0)).collect()
+}
+
+/// Returns whether two similar names differ by a whole word, as `read_quorum` and `quorum` do, or
+/// `step_timeout` and `saga_timeout`. That is no slip of the pen.
+pub(super) fn has_other_word(name: &str, near: &str) -> bool {
+    let words = |name: &str| -> Vec<String> {
+        name.split('_').flat_map(words_of).map(|word| word.to_lowercase()).collect()
+    };
+    let (written, known) = (words(name), words(near));
+    let is_new = |word: &String| suggest(word, known.iter().map(String::as_str)).is_none();
+    written.iter().any(|word| known.contains(word)) && written.iter().any(is_new)
+}
+
+/// Returns whether `name` is another word for one of the variants.
+pub(super) fn has_synonym_among(choices: &[VariantSchema], name: &str) -> bool {
+    let mut synonyms = SYNONYMS.iter().filter(|(known, _)| name.eq_ignore_ascii_case(known));
+    synonyms.any(|(_, synonym)| choices.iter().any(|it| it.name.eq_ignore_ascii_case(synonym)))
 }
 
 /// Lists each variant, as it is written and with its meaning.
@@ -83,24 +125,31 @@ pub(super) fn explain_variants(choices: &[VariantSchema]) -> String {
     choices.iter().map(explain).collect::<Vec<_>>().join("; ")
 }
 
-/// Returns whether a description has one of the words of a name such as `failure_rate`.
-fn mentions(description: &str, name: &str) -> bool {
+/// Returns how many words of a name such as `failure_rate` or `ClockSkew` a description has.
+fn shared_words(description: &str, name: &str) -> usize {
     let stem = |word: &str| word.chars().take(STEM_LENGTH).collect::<String>().to_lowercase();
-    name.split('_').filter(|word| word.len() > 2).any(|word| {
-        let synonym = SYNONYMS.iter().find(|(known, _)| *known == word);
-        let wanted = stem(synonym.map_or(word, |(_, synonym)| synonym));
+    let is_described = |word: &str| {
         let mut words = description.split(|letter: char| !letter.is_alphanumeric());
-        words.any(|described| stem(described).starts_with(&wanted))
-    })
+        words.any(|described| stem(described).starts_with(&stem(word)))
+    };
+    let is_shared = |word: &String| {
+        let mut synonyms = SYNONYMS.iter().filter(|(known, _)| word.eq_ignore_ascii_case(known));
+        word.len() > 2 && (is_described(word) || synonyms.any(|(_, synonym)| is_described(synonym)))
+    };
+    name.split('_').flat_map(words_of).filter(is_shared).count()
 }
 
-/// Returns whether the description of a field, or of one of its variants, has a word of `name`.
-fn is_described_by(field: &FieldSchema, name: &str) -> bool {
-    let variants = match unwrapped((field.form)()) {
-        Schema::Choices(choices) => choices,
-        _ => &[],
-    };
-    mentions(field.meaning, name) || variants.iter().any(|it| mentions(it.meaning, name))
+fn mentions(description: &str, name: &str) -> bool {
+    shared_words(description, name) > 0
+}
+
+/// Returns how many words of `name` the descriptions of a field and of its variants have.
+fn words_described_by(field: &FieldSchema, name: &str) -> usize {
+    let mut description = field.meaning.to_owned();
+    if let Schema::Choices(choices) = unwrapped((field.form)()) {
+        description.extend(choices.iter().flat_map(|choice| [" ", choice.meaning]));
+    }
+    shared_words(&description, name)
 }
 
 /// Returns the variant of a field that a name such as `group_commit` has in it, as it is written.
@@ -110,23 +159,45 @@ fn variant_named(field: &FieldSchema, name: &str) -> Option<String> {
     named.map(|choice| variant_example(choice, 0))
 }
 
-fn first_sentence(description: &str) -> String {
+/// Returns a value of a field. If the user wrote `true`, it is not the one that turns it off.
+fn example_of(field: &FieldSchema, written: &str) -> String {
+    let schema = (field.form)();
+    let turned_on = match unwrapped(schema) {
+        Schema::Choices(choices) if written == "true" => {
+            choices.iter().find(|choice| !matches!(choice.name, "Off" | "Never"))
+        }
+        _ => None,
+    };
+    turned_on.map_or_else(|| example(schema, 0), |choice| variant_example(choice, 0))
+}
+
+pub(super) fn first_sentence(description: &str) -> String {
     let text = description.split_whitespace().collect::<Vec<_>>().join(" ");
     text.split(". ").next().unwrap_or_default().trim_end_matches('.').to_owned()
 }
 
 impl TypedValue<'_> {
-    /// Returns the known field that was meant, if the struct has one unknown field and lacks only
-    /// one, as the error `missing` says.
+    /// Returns the known field that was meant, if the struct lacks only one, as the error `missing`
+    /// says, and only one unknown field could be it.
     pub(super) fn renamed_field(&self, missing: &Diagnostic) -> Option<(Span, String)> {
         let Schema::Fields(known) = self.layout() else { return None };
         let is_known = |name: &str| known.iter().any(|field| field.name == name);
+        let is_stray = |name: &str| !is_known(name) && self.inner_owner(name).is_none();
         let unknown: Vec<_> =
-            self.node.fields().iter().filter(|it| !is_known(it.name(self.text))).collect();
+            self.node.fields().iter().filter(|it| is_stray(it.name(self.text))).collect();
         let lacking: Vec<_> = known.iter().filter(|it| self.lacks(it, missing)).collect();
         let ([written], [field]) = (&unknown[..], &lacking[..]) else { return None };
         let value = self.fitted(&written.value, field)?;
         Some((written.name, format!("write `{}: {value}` in its place", field.name)))
+    }
+
+    /// Returns the name of a value directly inside this one that lacks a field called `name`.
+    fn inner_owner(&self, name: &str) -> Option<&str> {
+        let is_owner = |child: &TypedValue<'_>| {
+            let Schema::Fields(known) = child.layout() else { return false };
+            known.iter().any(|it| it.name == name) && child.node.field(self.text, name).is_none()
+        };
+        self.children().into_iter().filter(is_owner).find_map(|child| child.node.name(self.text))
     }
 
     /// Returns a line of help for each field that the unknown one at `span` could mean.
@@ -136,9 +207,15 @@ impl TypedValue<'_> {
             return Vec::new();
         };
         let name = written.name(self.text);
-        let nearest = suggest(name, known.iter().map(|field| field.name));
+        if let Some(owner) = self.inner_owner(name) {
+            let value = written.value.text(self.text);
+            return vec![format!("move `{name}: {value}` into `{owner}(…)`")];
+        }
+
+        let is_slip = |near: &&str| !has_other_word(name, near);
+        let nearest = suggest(name, known.iter().map(|field| field.name)).filter(is_slip);
         let is_unset = |field: &&FieldSchema| self.node.field(self.text, field.name).is_none();
-        let is_meant = |field: &&FieldSchema| is_described_by(field, name);
+        let is_meant = |field: &&FieldSchema| words_described_by(field, name) > 0;
         let mut guesses: Vec<&FieldSchema> =
             known.iter().filter(is_unset).filter(is_meant).collect();
         // A slip of the pen needs no more help than the right spelling.
@@ -154,13 +231,21 @@ impl TypedValue<'_> {
         if guesses.iter().any(fits) {
             guesses.retain(fits);
         }
+        if guesses.len() > 1 {
+            guesses = best(guesses, |field| words_described_by(field, name));
+        }
         if guesses.is_empty() {
             return vec![format!("if none of these is meant, remove `{name}` and its value")];
         }
 
         let describe = |field: &&FieldSchema| {
-            let value = variant_named(field, name).or_else(|| self.fitted(&written.value, field));
-            let value = value.unwrap_or_else(|| example((field.form)(), 0));
+            // In `group_commit: true` the name says more than the value, unlike in `write_quorum: 2`.
+            let fitted = self.fitted(&written.value, field);
+            let value = match fitted.as_deref() == Some(written.value.text(self.text)) {
+                true => fitted,
+                false => variant_named(field, name).or(fitted),
+            };
+            let value = value.unwrap_or_else(|| example_of(field, written.value.text(self.text)));
             format!("perhaps `{}: {value}` ({})", field.name, first_sentence(field.meaning))
         };
         guesses.iter().take(GUESSES_MAX).map(describe).collect()
