@@ -91,8 +91,15 @@ fn plan_of(path: &str, sets: &[(&str, &str)]) -> Plan {
         .expect("the scenario is valid")
 }
 
-/// Runs seed 1, writes its HTML report, and opens it in a browser with the URL fragment `hash`.
+/// Like [`open_folded_report`], and unfolds the events.
 fn open_report(plan: Plan, options: &PageOptions, hash: &str) -> ReportPage {
+    let shown = open_folded_report(plan, options, hash);
+    shown.browser.script("window.__sb.openExplorer()");
+    shown
+}
+
+/// Runs seed 1, writes its HTML report, and opens it in a browser with the URL fragment `hash`.
+fn open_folded_report(plan: Plan, options: &PageOptions, hash: &str) -> ReportPage {
     let browser = Browser::open();
     let run = plan.runner().run(Seed(1), Recording::Full);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("browser");
@@ -778,7 +785,7 @@ fn a_report_initially_shows_the_events_and_nodes_that_caused_the_violation() {
     let partition = shown.run.entries.iter().find(|entry| entry.kind == TraceKind::Cut);
     assert!(events.contains(&partition.expect("the run has a partition").event.0.into()));
     let labels = shown.layout()["labels"].to_string();
-    assert!(labels.contains("✗ linearizable: ") && labels.contains(" events hidden"), "{labels}");
+    assert!(labels.contains("✗ client") && labels.contains(" events hidden"), "{labels}");
     shown.click_element("#everything");
     assert!(10 < shown.layout()["columns"].as_array().expect("the value is an array").len());
     assert!(nodes_in_view(), "the clients come after the nodes");
@@ -790,7 +797,7 @@ fn a_report_initially_shows_the_events_and_nodes_that_caused_the_violation() {
 fn the_failure_summary_is_shown_first_and_clicking_a_step_selects_its_event() {
     let _alone = lock_browser();
     for scenario in [WINDOW, "scenarios/system/dual_write.ron"] {
-        let shown = open_report(plan_of(scenario, &[]), &PageOptions::default(), "");
+        let shown = open_folded_report(plan_of(scenario, &[]), &PageOptions::default(), "");
         let edge = |selector: &str, side: &str| {
             shown.browser.wait_for_render();
             shown.number(&format!(
@@ -809,7 +816,7 @@ fn the_failure_summary_is_shown_first_and_clicking_a_step_selects_its_event() {
         );
         // A long story runs past the first screen, but its fault must be on it.
         let last = if scenario == WINDOW { ".drawing .row.red" } else { "#opening" };
-        assert!(edge(last, "bottom") <= edge(".scrub", "top"), "{scenario}");
+        assert!(edge(last, "bottom") <= 800, "{scenario}");
         let row = |side| edge(".drawing .row.red", side) as f64;
         shown.browser.click(row("right") - 20.0, row("top") + 8.0);
         assert_eq!(shown.run.entries[shown.selected() as usize - 1].kind, TraceKind::Crash);
@@ -820,6 +827,31 @@ fn the_failure_summary_is_shown_first_and_clicking_a_step_selects_its_event() {
         assert!(edge("#scroller", "bottom") <= 800, "the diagram is in view");
         shown.assert_console_empty();
     }
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_report_states_its_violation_once_above_its_chart_and_folds_the_rest() {
+    let _alone = lock_browser();
+    let shown = open_folded_report(plan_of(WINDOW, &[]), &PageOptions::default(), "");
+    let sentence = shown.run.judgements.iter().find_map(|result| match &result.verdict {
+        Verdict::Violated(witness) => Some(&witness.sentence),
+        _ => None,
+    });
+    let text = shown.evaluate("document.body.innerText").to_string();
+    assert_eq!(text.matches(sentence.expect("the run fails").as_str()).count(), 1, "{text}");
+    assert!(!text.contains("violated"), "{text}");
+
+    let charts = "[...document.querySelectorAll('#lead-charts img')].map((it) => it.dataset.chart)";
+    assert_eq!(shown.evaluate(charts), json!(["in_doubt"]));
+    assert_eq!(shown.number("document.querySelectorAll('details[open]').length"), 0);
+    assert!(shown.number("document.documentElement.scrollHeight") < 1_600, "two screens");
+    assert_eq!(shown.hash(), "", "a reload keeps the events folded");
+
+    shown.click_element("#explorer summary");
+    shown.browser.wait_for_render();
+    assert!(!numbers(&shown.layout()["shown"]).is_empty());
+    shown.assert_console_empty();
 }
 
 #[test]
@@ -905,7 +937,7 @@ fn html_in_names_is_rendered_as_text_and_never_executed() {
     shown.click_element("#everything");
     let is_not_injected = "document.querySelectorAll('script:not([type])').length === 1 && \
         [...document.querySelectorAll('img')].every((one) => one.src.startsWith('data:image/svg+xml')) && \
-        document.querySelectorAll('svg, [onerror], [onload], iframe, object').length === 0";
+        document.querySelectorAll('svg:not(.drawing > svg), [onerror], [onload], iframe, object').length === 0";
     assert_eq!(shown.evaluate(is_not_injected), true, "no name was parsed as an HTML element");
     assert_eq!(shown.evaluate("typeof window.pwned"), "undefined");
     shown.assert_console_empty();
@@ -924,6 +956,7 @@ fn html_in_names_is_rendered_as_text_and_never_executed() {
 fn the_report_supports_light_and_dark_themes_and_narrow_windows() {
     let _alone = lock_browser();
     let shown = open_window_scenario("");
+    shown.click_element("#verdicts summary");
     let ground = || shown.evaluate("getComputedStyle(document.body).backgroundColor").to_string();
     let canvas = || {
         shown.evaluate("[...document.getElementById('canvas').getContext('2d').getImageData(3, 40, 1, 1).data].slice(0, 3).join()").to_string()
@@ -964,7 +997,7 @@ fn the_print_layout_shows_verdicts_and_hides_controls() {
     let seen = |selector: &str| {
         shown.evaluate(&format!("document.querySelector('{selector}').getClientRects().length > 0"))
     };
-    for selector in [".steps", ".drawing svg", ".chips", ".evidence"] {
+    for selector in [".violation", ".steps", ".drawing svg"] {
         assert_eq!(seen(selector), true, "{selector}");
     }
     for selector in [".scrub", "#filters", ".tools", "#canvas", "#rows"] {

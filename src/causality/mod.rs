@@ -8,7 +8,7 @@
 //!
 //! A vertex is a step, and an edge leads from a step to one that it depends on. A run has far more
 //! steps than a violation needs, so edges are derived on demand, starting at the witness. This module
-//! has no text: `report::story` puts a slice into words.
+//! has no text: `report::story` puts a slice into words. `trace` has the links between single events.
 //!
 //! Limits: the graph comes from one run, so an edge is a possible cause. Only reruns, as by `shrink`
 //! and `why`, show that the failure needs a step.
@@ -21,6 +21,7 @@ pub(crate) mod spans;
 pub(crate) mod system;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trace;
 
 use crate::base::time::Duration;
 

@@ -13,12 +13,11 @@
 
 mod dependencies;
 mod interruptions;
+mod request;
 mod roots;
 pub(crate) mod states;
 pub(crate) mod subjects;
 pub(crate) mod turns;
-
-pub(crate) use dependencies::reply_to;
 
 use super::faults::{Faults, node_at};
 use crate::{

@@ -14,6 +14,7 @@ pub(crate) mod activity;
 pub(crate) mod citations;
 pub(crate) mod deliveries;
 mod dependencies;
+pub(crate) mod exchanges;
 pub(crate) mod executions;
 mod inputs;
 mod interruptions;
@@ -151,6 +152,7 @@ impl<'a> SystemGraph<'a> {
         }));
         roots.extend(self.subject_roots());
         roots.extend(self.withheld_effects());
+        roots.extend(self.empty_writes());
         roots.extend(self.witness_interruptions());
 
         Slice::of(roots, &|path| {

@@ -211,7 +211,10 @@ impl Report<'_> {
             let title =
                 if confirmation.status == FixStatus::Fixes { "Fix" } else { "Repair with a limit" };
             let heading = format!("\n{title}{}:\n", self.baseline());
-            return heading + &self.fix_entry(fix, confirmation) + &self.best_diff();
+            return heading
+                + &self.fix_entry(fix, confirmation)
+                + &self.best_diff()
+                + &self.other_steps(fix);
         }
         let mut shown = self.shown_candidates();
         shown.retain(|(candidate, it)| {
@@ -223,6 +226,18 @@ impl Report<'_> {
         self.add_partial_fix(&mut shown);
         let entries: String = shown.iter().map(|(one, it)| self.fix_entry(one, it)).collect();
         self.fixes_heading(&shown) + &entries
+    }
+
+    /// Lists the omitted steps whose return removes the violation, if the best repair is another change.
+    fn other_steps(&self, best: &Experiment) -> String {
+        let is_step = |it: &Experiment| it.change.kind == CounterfactualKind::Restored;
+        let mut entries = String::new();
+        for (candidate, confirmation) in self.shown_candidates() {
+            if is_step(candidate) && !is_step(best) {
+                entries += &self.fix_entry(candidate, confirmation);
+            }
+        }
+        if entries.is_empty() { entries } else { format!("\nOmitted steps:\n{entries}") }
     }
 
     /// Adds the change that removes most failures, unless it is listed.

@@ -129,9 +129,7 @@ pub(super) fn follow(backend: &Backend<'_>, request: &FollowRequest) -> Result<V
     }
     let total = steps.len();
     keep_nearest(&mut steps, Time::from_nanos(request.at));
-    let violation = String::new();
-    let setup = Vec::new();
-    let story = Story { property: "", violation, steps, keys: vec![key], setup, file_crash: None };
+    let story = Story { keys: vec![key], ..Story::of_steps(steps) };
     Ok(json!({
         "steps": steps_json(&run, &story),
         "total": total,

@@ -21,7 +21,7 @@ use crate::report::prelude::*;
 pub(super) fn section(run: &Run, waterfall: Option<&Waterfall>, beside: &str) -> Option<String> {
     let architecture = run.catalog.architecture()?;
     Some(format!(
-        "<details id=\"architecture\" open><summary>Architecture</summary>\n<div class=\"parts\">\n\
+        "<details id=\"architecture\"><summary>Architecture</summary>\n<div class=\"parts\">\n\
          <div class=\"graph\"><div tabindex=\"0\" role=\"group\" aria-label=\"Diagram\">{}</div>\n{}</div>\n\
          {beside}</div></details>\n",
         diagram::draw(run, architecture, &RunSpans::of(run), waterfall),

@@ -30,7 +30,7 @@
 //!
 //! A chart is drawn whenever the run's facts, history or probes provide the data it needs,
 //! regardless of the protocol. Time charts mark faults and violations, and have a caption that
-//! describes them. Except for the first four and `raft_logs`, they share the time axis, so they
+//! lists the faults. Except for the first four and `raft_logs`, they share the time axis, so they
 //! can be stacked and compared. Their titles state a finding and its sample size. The `plotters`
 //! dependency is private to this module; `frame` lists its pitfalls.
 
@@ -104,6 +104,50 @@ pub struct Chart {
     /// The data as CSV.
     pub csv: String,
 }
+
+/// The beginnings of the names of properties, each with the chart that measures what they bound.
+const MEASURES: [(&str, &str); 16] = [
+    ("no_blocking", "in_doubt"),
+    ("atomic_commit.termination", "in_doubt"),
+    ("staleness.", "staleness"),
+    ("replicas_agree", "divergence"),
+    ("strong_convergence", "divergence"),
+    ("copy_lag", "lag"),
+    ("read_models.lag", "lag"),
+    ("takeover.", "lag"),
+    ("delivery.at_least_once", "backlog"),
+    ("publication.no_loss", "unpublished"),
+    ("recovery.acknowledged", "at_risk"),
+    ("saga.termination", "saga_strips"),
+    ("progress", "answers"),
+    ("answered.", "answers"),
+    ("goodput.", "answers"),
+    ("raft.", "raft_logs"),
+];
+
+/// Returns the names of the charts that bear on a run's verdict, the most telling first: those of
+/// the violated property, or without one, those of all properties and then the clients' view.
+pub(super) fn bearing_on_verdict(run: &Run, violated: Option<&str>) -> Vec<&'static str> {
+    let properties: Vec<&str> = match violated {
+        // The story of Raft's violation already has the logs.
+        Some(property) if property.starts_with("raft.") => Vec::new(),
+        Some(property) => vec![property],
+        None => run.judgements.iter().map(|result| result.property).collect(),
+    };
+    let mut names = Vec::new();
+    for (prefix, chart) in MEASURES {
+        if properties.iter().any(|it| it.starts_with(prefix)) && !names.contains(&chart) {
+            names.push(chart);
+        }
+    }
+    if violated.is_none() && REQUESTS_MIN <= run.history.len() && !names.contains(&"answers") {
+        names.push("answers");
+    }
+    names
+}
+
+/// The number of requests from which their rates are worth a place on a report's first page.
+const REQUESTS_MIN: usize = 20;
 
 /// Charts the time in doubt and the locks held, per node and transaction.
 pub fn in_doubt(run: &Run) -> Chart {

@@ -30,6 +30,7 @@ pub(crate) use self::{
 use super::{
     charts,
     space_time::{message_name, violation_excerpt},
+    story::Story,
 };
 use crate::{base::order::Order as _, engine::observe::trace::ENGINE_EPOCH, report::prelude::*};
 use context::RunContext;
@@ -38,6 +39,9 @@ use serde::Serialize;
 use states::StateHistory;
 use std::ops::Range;
 use strings::StringInterner;
+
+/// Two charts fit side by side on a laptop's screen.
+const LEAD_CHARTS_MAX: usize = 2;
 
 /// Options for the HTML report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,13 +68,17 @@ pub fn page(run: &Run, plan: &Plan, options: &PageOptions) -> String {
     let window = detail_window(run, options.events_max);
     let mut strings = StringInterner::default();
     let mut data = ViewerData::events(run, plan, options, window.clone(), &mut strings);
-    let story = super::story::Story::of(run);
-    let steps = story.iter().flat_map(|story| &story.steps).filter_map(|step| step.event);
-    data.excerpt = violation_excerpt(run).into_iter().chain(steps).map(|event| event.0).collect();
-    data.excerpt.order();
-    data.excerpt.dedup();
+    let story = Story::of(run);
+    if let Some(story) = &story {
+        let steps = story.steps.iter().filter_map(|step| step.event);
+        data.excerpt =
+            violation_excerpt(run, story).into_iter().chain(steps).map(|it| it.0).collect();
+        data.excerpt.order();
+        data.excerpt.dedup();
+    }
     data.states = StateHistory::of(run, plan, window, &data.excerpt, &mut strings);
     data.add_charts(run, plan);
+    data.choose_lead_charts(run, story.as_ref());
     data.strings = strings.into_strings();
     document::document(run, plan, story.as_ref(), options, &data)
 }
@@ -82,7 +90,7 @@ pub(crate) struct ViewerData<'a> {
     about: RunMetadata<'a>,
     ends: Vec<context::EndpointInfo>,
     events: EventColumns,
-    /// The events that explain the first violation. The report opens on them.
+    /// The events that explain the first violation. The diagram opens on them.
     excerpt: Vec<u32>,
     /// The name of each message type, by label.
     messages: Vec<&'a str>,
@@ -90,6 +98,8 @@ pub(crate) struct ViewerData<'a> {
     background: RunContext,
     states: StateHistory,
     charts: Vec<EmbeddedChart>,
+    /// The names of the charts that stand outside the folded parts.
+    lead_charts: Vec<&'static str>,
     scenario: &'a str,
     strings: Vec<String>,
 }
@@ -121,6 +131,12 @@ impl<'a> ViewerData<'a> {
         self.charts = charts.map(|(name, chart)| EmbeddedChart::of(name, chart)).collect();
     }
 
+    fn choose_lead_charts(&mut self, run: &Run, story: Option<&Story>) {
+        self.lead_charts = charts::bearing_on_verdict(run, story.map(|story| story.property));
+        self.lead_charts.retain(|name| self.charts.iter().any(|chart| chart.name == *name));
+        self.lead_charts.truncate(LEAD_CHARTS_MAX);
+    }
+
     /// Returns the data with `excerpt`, `states`, `charts` and `strings` left empty.
     fn events(
         run: &'a Run,
@@ -141,6 +157,7 @@ impl<'a> ViewerData<'a> {
             background: RunContext::of(run, plan, &RunSpans::of(run)),
             states: StateHistory::default(),
             charts: Vec::new(),
+            lead_charts: Vec::new(),
             scenario: &plan.text,
             strings: Vec::new(),
         }

@@ -6,10 +6,9 @@
 
 use super::event_format::clipped;
 use crate::{
-    checkers::{Citation, Witness, check_result},
-    engine::api::program::FAILURE_PREFIX,
+    checkers::{CheckResult, Citation, Witness, check_result},
     report::prelude::*,
-    scenario::run::PANIC,
+    scenario::run::{PANIC, is_program_failure},
 };
 
 /// The maximum width of a handler's description.
@@ -41,12 +40,17 @@ fn with_short_location(message: &str) -> String {
     }
 }
 
+/// Returns the name under which people see a result. JSON and fingerprints have the property `panic`
+/// for a program's exception too, but no Python or JavaScript programmer would call it that.
+pub(crate) fn shown_name(result: &CheckResult) -> &'static str {
+    if is_program_failure(result) { "exception" } else { result.property }
+}
+
 /// Shortens a program's failure to its summary, for a screen that cannot keep a traceback's lines.
 pub(crate) fn without_traceback(run: &Run) -> Run {
     let mut run = run.clone();
-    if let Some(Verdict::Violated(witness)) =
-        run.judgements.last_mut().map(|last| &mut last.verdict)
-        && witness.sentence.starts_with(FAILURE_PREFIX)
+    if let Some(last) = run.judgements.last_mut().filter(|last| is_program_failure(last))
+        && let Verdict::Violated(witness) = &mut last.verdict
     {
         witness.sentence.truncate(witness.sentence.find('\n').unwrap_or(witness.sentence.len()));
     }

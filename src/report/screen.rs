@@ -20,6 +20,7 @@ pub(crate) use brief::{
 
 use super::{
     highlights::{Highlight, OMITTED_SYMBOL, highlights},
+    panic::shown_name,
     text::{clip, display_width, pad, plural, sanitize, wrap_clipped},
 };
 use crate::{
@@ -198,7 +199,7 @@ impl SummaryWriter {
     }
 
     fn checks(&mut self, run: &Run, not_applicable: &[NotApplicable]) {
-        let names = run.judgements.iter().map(|result| display_width(result.property));
+        let names = run.judgements.iter().map(|result| display_width(shown_name(result)));
         let width = names.max().unwrap_or(0) + 2;
         for (nth, result) in run.judgements.iter().enumerate() {
             let exempt = not_applicable.iter().find(|it| it.property == result.property);
@@ -206,7 +207,7 @@ impl SummaryWriter {
                 Some(exempt) => (("not applicable", FAINT), exempt.reason.clone()),
                 None => (verdict_label(&result.verdict), explanation(result)),
             };
-            let name = pad(result.property, width);
+            let name = pad(shown_name(result), width);
             let indent = MARGIN + width + VERDICT_WIDTH;
             let parts = wrap_clipped(&reason, WIDTH.saturating_sub(indent).max(20));
             let margin = self.paint(FAINT, &pad(if nth == 0 { "checks" } else { "" }, MARGIN));

@@ -1,7 +1,7 @@
 //! The space-time diagram: time runs down, nodes are columns, messages are arrows.
 //!
 //! ```text
-//!   ✗ no_blocking violated: p1 in doubt about t1 for 5s        story, excerpt    select the events
+//!   ✗ no_blocking violated: p1 in doubt about t1 for 5s        excerpt           the events
 //!              c      p1                                       notes             their text
 //!    0.05s     ●──────▶○    p1 ← c: Prepare(t1)                layout            rows and columns
 //!              │       ▣    [1] p1 voted yes on t1             arrows, labels    messages
@@ -16,8 +16,6 @@
 //! Limits: only the first violation is drawn. Time is not to scale.
 
 mod arrows;
-mod causes;
-mod evidence;
 mod excerpt;
 mod labels;
 mod layout;
@@ -25,13 +23,13 @@ mod legend;
 mod lifelines;
 mod notes;
 mod shapes;
-mod story;
 mod style;
 
 pub(super) use self::{arrows::message_name, excerpt::violation_excerpt};
 
 use super::{
     event_format::is_global,
+    story::Story,
     svg::{PathKind, point},
     text::{format_duration, plural, sanitize, wrap_clipped},
 };
@@ -44,7 +42,7 @@ use notes::{LINE_HEIGHT, Line, Notes, row_height};
 /// Selects the part of a run to draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpaceTimeOptions {
-    /// The room for events, in lines of text. Cited events and faults are drawn even beyond it.
+    /// The room for events, in lines of text. Cited events and a story's faults are drawn even beyond it.
     pub rows_max: usize,
     /// An event to draw with its causes, in addition to those that the first violation cites.
     pub focus: Option<EventId>,
@@ -60,7 +58,8 @@ impl Default for SpaceTimeOptions {
 pub fn space_time(run: &Run, options: SpaceTimeOptions) -> String {
     let formatter = EventFormatter::of(run);
     let notes = Notes::of(run, &formatter);
-    let mut layout = Layout::of(&notes, excerpt::select(&notes, options));
+    let story = if run.entries.is_empty() { None } else { Story::of(run) };
+    let mut layout = Layout::of(&notes, excerpt::select(&notes, story.as_ref(), options));
     let heading = heading(&notes, &layout);
     layout.move_down(heading.len() as f64 * HEADING_LINE_HEIGHT + 30.0);
     let spans = lifelines::spans(run, &layout);

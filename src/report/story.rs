@@ -12,6 +12,7 @@
 
 mod deliveries;
 mod events;
+mod exchanges;
 mod faults;
 mod follow;
 mod groups;
@@ -20,6 +21,7 @@ mod lines;
 mod needed;
 mod protocol;
 mod protocol_turns;
+mod request;
 mod selection;
 pub(super) mod sequence;
 mod setup;
@@ -45,7 +47,7 @@ pub use super::failure_summary::{
     how_decision_was_learned as learned,
 };
 
-use super::text::sanitize;
+use super::{panic::shown_name, text::sanitize};
 use crate::{
     base::{ids::Seed, symbol::Symbol},
     causality::{
@@ -64,7 +66,7 @@ use crate::{
 };
 use events::Wording;
 use protocol::ProtocolSlice;
-use selection::{Candidate, ROOM, STATE_ROOM};
+use selection::{Candidate, ROOM, STATE_ROOM, Selected};
 use setup::Circumstances;
 pub(crate) use storage::has_disturbed_files;
 use system::SystemSlice;
@@ -75,9 +77,13 @@ pub(crate) const STORY_EVENTS_MAX: u64 = 200_000;
 #[derive(Clone, Debug)]
 pub(crate) struct Story {
     pub(crate) property: &'static str,
+    /// The name under which people see the property.
+    pub(crate) name: &'static str,
     pub(crate) violation: String,
     /// In the order of time.
     pub(crate) steps: Vec<Step>,
+    /// The events of the steps that had no room, the nearest first.
+    pub(crate) untold: Vec<EventId>,
     /// The keys that the story is about.
     pub(crate) keys: Vec<Key>,
     /// Whole sentences about the settings and disabled safeguards that permit the violation.
@@ -89,7 +95,7 @@ pub(crate) struct Story {
 /// Which faults a story tells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Faults<'a> {
-    /// Those that may have affected its steps, or all those of a scripted run.
+    /// Those that may have affected its steps, or all those of a run that is scripted or has few.
     Nearby,
     /// All but those of the rules with these indexes, which the failure is known not to need.
     Except(&'a [usize]),
@@ -169,6 +175,20 @@ impl Story {
         run.results_by_prominence().find_map(|result| Self::about(run, result, Faults::Nearby))
     }
 
+    /// Returns steps that lead to no violation, such as the work on one key.
+    pub(crate) const fn of_steps(steps: Vec<Step>) -> Self {
+        Self {
+            property: "",
+            name: "",
+            violation: String::new(),
+            steps,
+            untold: Vec::new(),
+            keys: Vec::new(),
+            setup: Vec::new(),
+            file_crash: None,
+        }
+    }
+
     /// Returns `None` unless the result is a violation.
     pub(crate) fn about(run: &Run, result: &CheckResult, wanted: Faults<'_>) -> Option<Self> {
         let Verdict::Violated(witness) = &result.verdict else { return None };
@@ -177,7 +197,7 @@ impl Story {
         let draft = Draft::of(run, &faults, property, witness);
         let setup = setup::of(run, property, &draft.slice, &draft.circumstances);
 
-        let mut told = selection::select(run, draft.candidates, draft.room);
+        let Selected { mut told, untold } = selection::select(run, draft.candidates, draft.room);
         if run.has_panicked() && raised(run).is_none() && has_disturbed_files(run) {
             // The slice of a panic has only its handler, which `storage` tells with its reads.
             told.clear();
@@ -187,7 +207,7 @@ impl Story {
         match wanted {
             Faults::Except(unneeded) => told.extend(needed::faults(&wording, &told, unneeded)),
             Faults::Nearby if is_scripted => told.extend(needed::faults(&wording, &told, &[])),
-            Faults::Nearby => {}
+            Faults::Nearby => told.extend(needed::few_faults(&wording, &told)),
         }
         if is_scripted {
             told.extend(needed::requests(&wording, &told));
@@ -199,7 +219,8 @@ impl Story {
         // An exception's traceback follows its first line.
         let summary = witness.sentence.lines().next().filter(|_| raised(run).is_some());
         let violation = sanitize(&summary.unwrap_or(&witness.sentence).replace('\n', " "));
-        Some(Self { property, violation, steps, keys: draft.keys, setup, file_crash })
+        let name = shown_name(result);
+        Some(Self { property, name, violation, steps, untold, keys: draft.keys, setup, file_crash })
     }
 }
 

@@ -43,6 +43,7 @@ pub(crate) mod candidate;
 
 pub mod plan;
 
+mod choices;
 mod exceptions;
 mod expectation;
 mod explanation;

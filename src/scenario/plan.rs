@@ -13,7 +13,7 @@ use super::{
     accounting::{self, CheckGaps, FinishedRun},
     explanation, findings,
     model::{Expect, Sweep},
-    run::{PANIC, RuleReport, Run},
+    run::{PANIC, RuleReport, Run, is_program_failure},
 };
 use crate::{
     base::{ids::EventId, text::decode::decode_named},
@@ -148,8 +148,10 @@ impl Plan {
     /// Compares the check results of a run with the scenario's expectation.
     pub fn expectation(&self, results: &[CheckResult]) -> ExpectationResult {
         let violated = |result: &&CheckResult| matches!(result.verdict, Verdict::Violated(_));
-        if results.iter().any(|result| result.property == PANIC) {
-            return ExpectationResult::No("the run panicked".to_owned());
+        if let Some(end) = results.iter().find(|result| result.property == PANIC) {
+            let reason =
+                if is_program_failure(end) { "the program failed" } else { "the run panicked" };
+            return ExpectationResult::No(reason.to_owned());
         }
         let violated: Vec<&str> = results.iter().filter(violated).map(|it| it.property).collect();
         if let Some(reason) = self.expect.mismatch(&violated) {
@@ -353,6 +355,10 @@ impl Runner<'_> {
                     details.findings.push((result.property, finding));
                 }
             }
+        }
+        if !details.findings.is_empty() {
+            details.violated_without_choices =
+                self.plan.violated_without_choices(&self.setup, seed, self.simulation.as_ref());
         }
         details.is_scripted = self.plan.setup.script.otherwise == ScriptFallback::Calm;
         self.build_run(seed, (end, waiting, results), signals.unwrap_or_default(), details)

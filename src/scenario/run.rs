@@ -14,6 +14,7 @@ use crate::{
         rules::{EventTypes, Recorder},
     },
     engine::{
+        api::program::FAILURE_PREFIX,
         events::signal::Signal,
         faults::{
             RuleCounts,
@@ -68,6 +69,12 @@ pub struct Run {
 
 /// The property under which a panic is reported.
 pub(crate) const PANIC: &str = "panic";
+
+/// Returns whether a result reports a failure of the user's program, such as an exception.
+pub(crate) fn is_program_failure(result: &CheckResult) -> bool {
+    let Verdict::Violated(witness) = &result.verdict else { return false };
+    result.property == PANIC && witness.sentence.starts_with(FAILURE_PREFIX)
+}
 
 impl Run {
     /// Returns the typed record of the run, which is empty unless the run was recorded.

@@ -26,6 +26,7 @@ mod rates;
 mod relevance;
 mod repairs;
 mod script;
+mod slowdown;
 mod variations;
 mod workloads;
 
@@ -113,20 +114,31 @@ impl Explanation {
 
     /// Returns the first confirmed fix, preferring one that leaves no other violation and raises no limit.
     ///
-    /// Without one, returns a change of the design that has a limit: a correct row lock also misses a
-    /// deadline at some load. Another number that has a limit only moves the failure, and is no repair.
+    /// Without one, returns a change whose only limit is time, such as a timeout for idle sessions, or
+    /// else a change of the design that has a limit: a correct row lock also misses a deadline at some
+    /// load. Another number that more load defeats only moves the failure, and is no repair.
     pub(crate) fn best_repair(&self) -> Option<(&Experiment, &FixValidation)> {
         let confirmed =
             self.candidates.iter().filter_map(|it| Some((it, it.confirmation.as_ref()?)));
-        let fixes = confirmed.filter(|(fix, it)| {
-            it.status == FixStatus::Fixes
-                || it.status == FixStatus::Limit && fix.change.series.is_none()
+        let repairs = confirmed.filter(|(fix, it)| {
+            it.holds_under_load() || it.status == FixStatus::Limit && fix.change.series.is_none()
         });
-        fixes.min_by_key(|(fix, confirmation)| {
-            let is_limit = matches!(fix.change.caveat, Some(Caveat::RaisesLimit(_)));
-            (confirmation.status, is_limit, confirmation.evidence.result == CommandResult::Violated)
+        repairs.min_by_key(|(fix, confirmation)| RepairRank {
+            status: confirmation.status,
+            fails_under_load: !confirmation.holds_under_load(),
+            raises_limit: matches!(fix.change.caveat, Some(Caveat::RaisesLimit(_))),
+            leaves_violation: confirmation.evidence.result == CommandResult::Violated,
         })
     }
+}
+
+/// Orders repairs, the best first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RepairRank {
+    status: FixStatus,
+    fails_under_load: bool,
+    raises_limit: bool,
+    leaves_violation: bool,
 }
 
 /// Runs all experiments on a failing run.

@@ -54,6 +54,8 @@ const FAILURES: &[&str] = &[
     "wal/a_lying_sync_loses",
 ];
 
+const PASSES: &[&str] = &["two_phase_commit/swarm", "raft/leader_crashes", "system/checkout"];
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -96,12 +98,25 @@ impl<'a> Inspector<'a> {
     /// Opens an HTML file, and records its layout defects at each screen size.
     fn inspect_file(&mut self, path: &Path) {
         self.browser.navigate(&format!("file://{}", path.display()));
+        self.inspect_screens(path);
+    }
+
+    fn inspect_screens(&mut self, path: &Path) {
         let name = path.file_name().expect("the path names a file").to_string_lossy();
         for (width, height) in SCREENS {
             self.browser.size(width, height);
             self.browser.wait_for_render();
             self.inspect(&format!("{name} at {width} px"));
         }
+    }
+
+    /// Like [`Self::inspect_file`], for the report of a run with all of its parts unfolded.
+    fn inspect_report(&mut self, path: &Path) {
+        self.browser.navigate(&format!("file://{}", path.display()));
+        self.browser.script(
+            "for (const part of document.querySelectorAll('body > details')) part.open = true",
+        );
+        self.inspect_screens(path);
     }
 
     /// Opens and inspects each image found on the pages, and returns all recorded layout defects.
@@ -180,6 +195,10 @@ fn the_gallery_and_a_sweep_report_fit_every_screen() {
     let mut inspector = Inspector::new(&browser);
     inspector.inspect_file(&folder.join("sweep.html"));
     inspector.inspect_file(&root().join("reports/gallery/index.html"));
+    let (width, height) = SCREENS[1];
+    browser.size(width, height);
+    let length = browser.script("return document.documentElement.scrollHeight");
+    assert!(length.as_u64() <= Some(3 * u64::from(height)), "the gallery is {length} px high");
     inspector.assert_no_fault();
 }
 
@@ -189,15 +208,16 @@ fn the_report_of_a_failure_of_each_pattern_fits_every_screen() {
     let _alone = lock_browser();
     let browser = Browser::open();
     let (mut inspector, mut protocols) = (Inspector::new(&browser), BTreeSet::new());
-    for name in FAILURES {
+    for name in FAILURES.iter().chain(PASSES) {
         let plan = plan_of(&format!("scenarios/{name}.ron"), &[]);
         let run = plan.runner().run(Seed(1), Recording::Full);
-        assert!(run.judgements.iter().any(|result| result.verdict.word() == "violated"), "{name}");
+        let has_failed = run.judgements.iter().any(|result| result.verdict.word() == "violated");
+        assert_eq!(has_failed, FAILURES.contains(name), "{name}");
         protocols.insert(run.protocol.clone());
         let path = output_folder().join(format!("{}.html", name.replace('/', "-")));
         std::fs::write(&path, page(&run, &plan, &PageOptions::default()))
             .expect("the file is writable");
-        inspector.inspect_file(&path);
+        inspector.inspect_report(&path);
         std::fs::remove_file(&path).expect("the report can be removed");
     }
     for protocol in Registry::built_in().protocols() {

@@ -115,12 +115,27 @@ fn an_exception_is_reported_with_its_seed_and_traceback_and_can_be_shrunk() {
     assert_contains(&project.expect(1, "sweep s.ron -n 2"), &["in 2 of 2 seeds (95 %", summary]);
     let run = project.expect(1, "run s.ron");
     assert_contains(&run, &[summary, "File \"node.py\", line 27, in misbehave"]);
-    assert!(!run.contains("runtime.py"), "{run}");
+    assert_contains(&run, &["VIOLATED  exception: "]);
+    assert!(!run.contains("runtime.py") && !run.contains("panic"), "{run}");
     project.expect(0, "report s.ron@1 -o page.html");
     let page = project.folder.read("page.html");
     assert!(page.contains("in misbehave") && page.contains("prints: request"));
     assert!(!page.contains("<b>1</b>"), "the node's output must be HTML-escaped");
     assert_contains(&project.expect(0, "shrink s.ron@1 -o small.ron"), &[", 3 requests"]);
+}
+
+#[test]
+#[ignore = "slow, and needs Python"]
+fn a_skipped_step_of_a_recovery_is_named_and_told_at_the_restart() {
+    let project = Project::new("forgetful", &[]);
+    project.folder.write("node.py", &fixture("nodes/forgetful.py"));
+    project.folder.write("s.ron", &fixture("nodes/forgetful.ron"));
+
+    let run = project.expect(1, "run s.ron");
+
+    let skips: Vec<_> = run.lines().filter(|line| line.contains("skipped")).collect();
+    assert!(matches!(skips[..], [skip] if skip.contains("0.120s")), "{run}");
+    assert_contains(&run, &["This run omits the step Replay."]);
 }
 
 #[test]

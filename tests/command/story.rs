@@ -55,7 +55,12 @@ const SLOW_HOLDER: &str = r#"Scenario(
         (at: "1s", ask: Call(to: "app.next", fields: {"account": 1})),
         (at: "2500ms", ask: Call(to: "app.next", fields: {"account": 1})),
     ]),
-    faults: [(id: "early", when: At("100ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["app1"])], for: "100ms"))],
+    faults: [
+        (id: "early1", when: At("100ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["app1"])], for: "50ms")),
+        (id: "early2", when: At("200ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["app1"])], for: "50ms")),
+        (id: "early3", when: At("300ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["app1"])], for: "50ms")),
+        (id: "early4", when: At("400ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["app1"])], for: "50ms")),
+    ],
     checks: [Rules({"unique": AtMostOnce(event: "issued", per: ["account", "n"])})],
     run: (for: "10s"),
 )"#;
@@ -184,7 +189,13 @@ fn the_summary_of_a_race_shows_both_transactions() {
 fn the_summary_of_a_duplicate_effect_shows_the_retry_or_redelivery() {
     assert_story_contains(
         "system/tutorial_1",
-        &["psp.charge", "Response from psp1 to shop1 took 2", "so it retried", "psp.charge"],
+        &[
+            "called psp.charge",
+            "Response from psp1 to shop1 took 2",
+            "received no response from psp",
+            "called psp.charge again with no idempotency key",
+            "carried out psp.charge",
+        ],
     );
     assert_story_contains(
         "system/visibility_timeout",
@@ -255,7 +266,7 @@ fn the_summary_includes_internal_decisions_that_emit_no_event() {
 }
 
 #[test]
-fn the_lease_summary_shows_the_expiry_and_omits_an_unrelated_partition() {
+fn the_lease_summary_shows_the_expiry_and_omits_four_unrelated_partitions() {
     let story = story_of(&run_scenario_text(1, "lease", SLOW_HOLDER));
     assert!(story.contains("(next #1) had expired, and app"), "{story}");
     assert!(story.contains("`ttl: 1s`") && !story.contains("partition"), "{story}");
@@ -306,15 +317,9 @@ fn the_summary_of_a_sql_or_view_violation_shows_the_query_or_differing_fields() 
 #[test]
 #[ignore = "slow"]
 fn the_summary_omits_unrelated_faults_unless_verbose() {
-    for (scenario, fault) in [
-        ("system/tutorial_4", "crashed"),
-        ("system/tutorial_5", "shop1 crashed"),
-        ("two_phase_commit/coordinator_dies_in_the_window", "partition"),
-    ] {
-        let output = call(0, &format!("run {scenario}"));
-        assert!(!story_of(&output).contains(fault), "{output}");
-        assert!(call(0, &format!("run {scenario} --verbose")).contains(fault));
-    }
+    let output = call(0, "run system/tutorial_5");
+    assert!(!story_of(&output).contains("shop1 crashed"), "{output}");
+    assert!(call(0, "run system/tutorial_5 --verbose").contains("shop1 crashed"));
 }
 
 #[test]

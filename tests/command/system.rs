@@ -172,7 +172,7 @@ fn the_html_report_shows_the_violating_request_and_marks_the_faults() {
     let opening = page.split_once("<section id=\"opening\"").unwrap().1;
     let opening = opening.split_once("</section>").unwrap().0;
     let call = format!("buy #{request}: ran [once per order, insert orders]");
-    assert_contains(opening, &["✗ end_to_end.writes_kept", &call, "the steps in sequence"]);
+    assert_contains(opening, &["✗ end_to_end.writes_kept", &call, "The steps in sequence"]);
     assert_contains(opening, &["note &lt;b&gt;{x}&lt;/b&gt;"]);
     assert!(!opening.contains("<b>"), "{opening}");
 }

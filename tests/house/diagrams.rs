@@ -12,9 +12,10 @@ use splitbrain::{
     engine::observe::trace::{Recording, TraceKind},
     report::{
         event_format::EventFormatter,
+        page::{PageOptions, page},
         space_time::{SpaceTimeOptions, space_time},
     },
-    scenario::{load::load, registry::Registry, run::Run},
+    scenario::{load::load, plan::Plan, registry::Registry, run::Run},
 };
 use std::{fs, path::Path};
 
@@ -43,6 +44,15 @@ const FAILURES: [&str; 21] = [
     "wal/a_failed_sync_that_is_retried_loses",
 ];
 
+/// Records seed 1 of a shipped scenario.
+fn first_run(name: &str) -> (Plan, Run) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.ron"));
+    let text = EditedText::new(fs::read_to_string(path).unwrap());
+    let plan = load(&Registry::built_in(), name, &text).unwrap();
+    let run = plan.runner().run(Seed(1), Recording::Full);
+    (plan, run)
+}
+
 struct Diagram {
     run: Run,
     height: f64,
@@ -53,10 +63,7 @@ struct Diagram {
 impl Diagram {
     /// Renders the space-time diagram of seed 1 of a shipped scenario.
     fn of(name: &str) -> Self {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.ron"));
-        let text = EditedText::new(fs::read_to_string(path).unwrap());
-        let plan = load(&Registry::built_in(), name, &text).unwrap();
-        let run = plan.runner().run(Seed(1), Recording::Full);
+        let (_, run) = first_run(name);
         let svg = space_time(&run, SpaceTimeOptions::default());
         let document = roxmltree::Document::parse(&svg).unwrap();
         let height = document.root_element().attribute("height").unwrap().parse().unwrap();
@@ -117,7 +124,7 @@ fn every_violation_diagram_fits_a_screen_and_shows_its_witness_and_cited_events(
 fn a_diagram_shows_the_fault_that_caused_the_violation_and_omits_unrelated_faults() {
     for (name, kind, is_drawn) in [
         ("two_phase_commit/coordinator_dies_in_the_window", TraceKind::Crash, true),
-        ("two_phase_commit/coordinator_dies_in_the_window", TraceKind::Cut, false),
+        ("system/tutorial_5", TraceKind::Crash, false),
         ("raft/deposed_leader_reads", TraceKind::Cut, true),
         ("locking/a_paused_holder_writes_late", TraceKind::Pause, true),
         // This crash follows the cited event.
@@ -263,4 +270,25 @@ fn the_diagram_of_a_passing_run_shows_its_verdicts_and_the_number_of_omitted_eve
     let folded = diagram.texts_of("folded");
     assert!(matches!(folded[..], [rest] if rest.ends_with("events omitted")), "{folded:?}");
     assert!(!Diagram::of("locking/writes_are_skewed").shows("No violation"));
+}
+
+/// Returns the part of a report before its data and its script.
+fn report_markup(name: &str) -> String {
+    let (plan, run) = first_run(name);
+    let page = page(&run, &plan, &PageOptions::default());
+    page[..page.find("<script").unwrap()].to_owned()
+}
+
+#[test]
+fn a_report_states_its_violation_once_and_folds_the_rest() {
+    let markup = report_markup("relay/disks_that_forget");
+    assert_eq!(markup.matches("accepted item 53 at 617.2ms").count(), 1);
+    assert!(!markup.contains("One request") && !markup.contains(" open>"));
+}
+
+#[test]
+fn the_report_of_a_pass_draws_one_request() {
+    let markup = report_markup("data_sync/small_data_sync");
+    let (_, section) = markup.split_once("<h2>One request</h2>").unwrap();
+    assert!(section[..section.find("</section>").unwrap()].contains("<svg"));
 }

@@ -1,7 +1,7 @@
 //! The gallery: reports of runs, sweeps and studies, kept in the repository and compared byte by byte.
 //!
 //! ```text
-//!   scenarios, studies ──▶ an index of stories and charts, reports ──equal?──▶ reports/gallery/
+//!   scenarios, studies ──▶ a grid of cards, charts, reports ──equal?──▶ reports/gallery/
 //! ```
 //!
 //! `SPLITBRAIN_BLESS=1 .ci/run figures` regenerates it; review the pictures afterwards.
@@ -29,7 +29,6 @@ use splitbrain::{
 };
 use std::{
     collections::BTreeMap,
-    fmt::Write as _,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -43,7 +42,7 @@ struct GalleryRun {
     seed: u64,
     /// What happens in the run.
     what: &'static str,
-    /// The chart that the gallery keeps. The index shows the pictures of a story first.
+    /// The chart on its card.
     face: &'static str,
     extent: Extent,
 }
@@ -52,7 +51,7 @@ struct GalleryRun {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Extent {
     ReportAndChart,
-    /// Its card leads to its scenario.
+    /// Its card leads to its chart.
     Chart,
 }
 
@@ -505,9 +504,40 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     Some(text.split_once(start)?.1.split_once(end)?.0)
 }
 
-/// Runs a gallery entry's scenario, adds its chart and report to `files`, and returns its HTML for
-/// the index page.
-fn add_run_files(files: &mut Files, entry: &GalleryRun) -> String {
+/// One entry of the index page.
+struct Card {
+    id: String,
+    title: String,
+    /// The markup above the title.
+    subject: String,
+    /// The path of its picture.
+    picture: String,
+    /// The rest is folded.
+    description: String,
+    command: String,
+    /// Labels and paths. The picture and the title lead to the first.
+    links: Vec<(String, String)>,
+}
+
+impl Card {
+    fn html(&self) -> String {
+        let Self { id, subject, picture, description, .. } = self;
+        let title = escaped(&self.title);
+        let target = &self.links[0].1;
+        let link = |(name, path): &(String, String)| format!("<a href=\"{path}\">{name}</a>");
+        let links: Vec<String> = self.links.iter().map(link).collect();
+        format!(
+            "<article id=\"{id}\">\n<a href=\"{target}\"><img src=\"{picture}\" alt=\"\" loading=\"lazy\">\
+             <h3>{title}</h3></a>\n<details><summary>{subject}</summary>\n<p>{description}</p>\n\
+             <p><code>{}</code></p>\n<p>{}</p></details>\n</article>\n",
+            self.command,
+            links.join(" · "),
+        )
+    }
+}
+
+/// Runs a gallery entry's scenario, and adds its charts and its report to `files`.
+fn add_run_files(files: &mut Files, entry: &GalleryRun) -> Card {
     let GalleryRun { scenario, seed, what, face, extent } = entry;
     let plan = plan(scenario);
     let run = record_run(&plan, *seed);
@@ -517,88 +547,48 @@ fn add_run_files(files: &mut Files, entry: &GalleryRun) -> String {
     assert_eq!(expectation == ExpectationResult::Yes, !is_intended_failure, "{scenario}");
     let command = format!("splitbrain run {scenario} --seed {seed} --report");
     let folder = folder(scenario);
-    let expected = match plan.expect.violations()[..] {
-        [] => "no violation".to_owned(),
-        [property] => format!("a violation of {property}"),
-        ref properties => format!("violations of {}", properties.join(" and ")),
-    } + ", as the scenario specifies";
-    let mut options = PageOptions { command: command.clone(), expected, ..PageOptions::default() };
-    if *extent == Extent::Chart {
-        // Only its story is needed.
-        options.events_max = 100;
-    }
-    let report = page(&run, &plan, &options);
-    let chart = charts::all(&run, &plan).into_iter().find(|(name, _)| name == face);
-    let (_, chart) = chart.unwrap_or_else(|| panic!("{scenario} has no chart {face}"));
-    let stem = format!("{folder}/{face}");
-    let mut links = vec![
-        ("Scenario".to_owned(), format!("../../{scenario}")),
-        ("Chart".to_owned(), format!("{stem}.svg")),
-        ("CSV".to_owned(), format!("{stem}.csv")),
-    ];
-    let violated = run.judgements.iter().find(|result| result.verdict.word() == "violated");
-    let verdict = violated.map_or_else(
-        || "<span class=\"holds\">✓ no violation</span>".to_owned(),
-        |result| format!("<span class=\"violated\">✗ {}</span>", result.property),
-    );
-    let mut text = format!("<p class=\"verdict\">{} · {verdict}</p>\n<p>{what}</p>", run.protocol);
-    let mut picture = picture_of(&format!("{stem}.svg"), &escaped(&chart.title));
-    if let Some(steps) = between(&report, "<ol class=\"steps\">", "</ol>") {
-        let steps = steps.replace("<button type=\"button\"", "<div").replace("</button>", "</div>");
-        _ = write!(text, "<ol class=\"steps\">{steps}</ol>");
-        let drawing = between(&report, "<div class=\"drawing\"", "</div>");
-        // The story's pictures replace a chart of the violation, but not one of the whole run.
-        if ["sequence", "violation", "waterfall", "raft_logs", "deadlock"].contains(face) {
-            picture.clear();
-        }
-        picture = format!(
-            "<div><div class=\"drawing\"{}</div>{picture}</div>",
-            drawing.expect("a report that lists steps also has a diagram")
-        );
-    }
-    if *extent == Extent::ReportAndChart {
-        links.insert(0, ("Report".to_owned(), format!("{folder}/report.html")));
-        files.insert(format!("{folder}/report.html"), report);
-    }
-    files.insert(format!("{stem}.svg"), chart.svg);
-    files.insert(format!("{stem}.csv"), chart.csv);
-    card(&folder, &picture, &plan.title, &text, &command, &links)
-}
 
-/// Renders one entry of the index page as HTML. The title links to the first of `links`, which are
-/// pairs of label and path.
-fn card(
-    id: &str,
-    picture: &str,
-    title: &str,
-    text: &str,
-    command: &str,
-    links: &[(String, String)],
-) -> String {
-    let (title, target) = (escaped(title), &links[0].1);
-    let links: Vec<_> =
-        links.iter().map(|(name, path)| format!("<a href=\"{path}\">{name}</a>")).collect();
-    // Lines may break between the words of a path, but not within a flag.
-    let word =
-        |word: &str| format!("<span>{}</span>", word.replace('/', "/<wbr>").replace('_', "_<wbr>"));
-    let command: Vec<_> = command.split(' ').map(word).collect();
-    format!(
-        "<article id=\"{id}\" class=\"explained\">\n<div><h3><a href=\"{target}\">{title}</a></h3>\n{text}\n\
-         <p><code>{}</code></p>\n<p class=\"links\">{}</p></div>\n{picture}\n</article>\n",
-        command.join(" "),
-        links.join(" · ")
-    )
+    let mut links = Vec::new();
+    let mut add = |label: &str, name: &str, text: String| {
+        links.push((label.to_owned(), format!("{folder}/{name}")));
+        files.insert(format!("{folder}/{name}"), text);
+    };
+    if *extent == Extent::ReportAndChart {
+        let expected = match plan.expect.violations()[..] {
+            [] => "no violation".to_owned(),
+            [property] => format!("a violation of {property}"),
+            ref properties => format!("violations of {}", properties.join(" and ")),
+        } + ", as the scenario specifies";
+        let options = PageOptions { command: command.clone(), expected, ..PageOptions::default() };
+        add("Report", "report.html", page(&run, &plan, &options));
+    }
+    let all = charts::all(&run, &plan);
+    let chart_named = |wanted: &str| all.iter().find(|(name, _)| *name == wanted).map(|it| &it.1);
+    let chart = chart_named(face).unwrap_or_else(|| panic!("{scenario} has no chart {face}"));
+    add("Chart", &format!("{face}.svg"), chart.svg.clone());
+    add("CSV", &format!("{face}.csv"), chart.csv.clone());
+    if let Some(sequence) = chart_named("sequence").filter(|_| *face != "sequence") {
+        add("Story", "sequence.svg", sequence.svg.clone());
+    }
+    links.push(("Scenario".to_owned(), format!("../../{scenario}")));
+
+    let verdict = match run.judgements.iter().find(|result| result.verdict.word() == "violated") {
+        Some(result) => format!("<span class=\"violated\" title=\"{}\">✗</span>", result.property),
+        None => "<span class=\"holds\" title=\"no violation\">✓</span>".to_owned(),
+    };
+    Card {
+        title: plan.title.clone(),
+        subject: format!("{} {verdict}", run.protocol),
+        picture: format!("{folder}/{face}.svg"),
+        id: folder,
+        description: (*what).to_owned(),
+        command,
+        links,
+    }
 }
 
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
-}
-
-/// Returns HTML that shows the image at `path` and links to it.
-fn picture_of(path: &str, alt: &str) -> String {
-    format!(
-        "<a class=\"drawing\" href=\"{path}\"><img src=\"{path}\" alt=\"{alt}\" loading=\"lazy\"></a>\n"
-    )
 }
 
 fn is_picture(name: &str) -> bool {
@@ -617,9 +607,8 @@ fn splitbrain(folder: &Path, arguments: &[&str]) {
     assert!(!output.contains("error:") && !output.contains("error["), "{arguments:?}: {output}");
 }
 
-/// Runs a parameter study, adds its charts and CSV tables to `files`, and returns its HTML for the
-/// index page.
-fn add_study_files(files: &mut Files, study: &str, seeds: u32) -> String {
+/// Runs a parameter study, and adds its charts and CSV tables to `files`.
+fn add_study_files(files: &mut Files, study: &str, seeds: u32) -> Card {
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("gallery").join(study);
     let (file, n) = (format!("scenarios/studies/{study}.ron"), seeds.to_string());
     let folder = out.to_str().expect("the path is UTF-8");
@@ -635,7 +624,7 @@ fn add_study_files(files: &mut Files, study: &str, seeds: u32) -> String {
         .collect();
     // The first chart comes first: `chart.svg`, `chart-2.svg`, …, the table last.
     names.sort_by_key(|name| (!is_picture(name), name.len(), name.clone()));
-    let mut links = vec![("Study".to_owned(), format!("../../{file}"))];
+    let mut links = Vec::new();
     for name in names {
         let text = fs::read_to_string(out.join(&name)).expect("the file is readable");
         links.push((name.clone(), format!("study-{study}/{name}")));
@@ -643,68 +632,49 @@ fn add_study_files(files: &mut Files, study: &str, seeds: u32) -> String {
     }
     let source = fs::read_to_string(root().join(&file)).expect("the file is readable");
     let title = between(&source, "title: \"", "\",").expect("the study has a title");
-    let picture = picture_of(&format!("study-{study}/chart.svg"), &escaped(title));
-    let text = format!("<p>{seeds} seeds per point.</p>");
-    let command = format!("splitbrain study {study} -n {seeds}");
-    card(&format!("study-{study}"), &picture, title, &text, &command, &links)
-}
-
-/// Returns the report pages' style sheets, followed by that of the index.
-fn style() -> String {
-    let sheet = |name| read_file(&format!("src/report/page/{name}.css"));
-    ["page", "opening", "waterfall"].map(sheet).concat() + include_str!("gallery.css")
-}
-
-/// The index under construction.
-#[derive(Default)]
-struct Index {
-    contents: String,
-    sections: String,
-}
-
-impl Index {
-    /// Adds a section to the index page, and a line with the links `entries` to its table of
-    /// contents.
-    fn add(&mut self, title: &str, entries: &[String], cards: &str) {
-        let (id, entries) = (title.to_lowercase().replace([' ', ','], "-"), entries.join(" · "));
-        _ = writeln!(self.contents, "<dt><a href=\"#{id}\">{title}</a></dt><dd>{entries}</dd>");
-        _ = writeln!(self.sections, "<h2 id=\"{id}\">{title}</h2>\n{cards}");
+    links.push(("Study".to_owned(), format!("../../{file}")));
+    Card {
+        id: format!("study-{study}"),
+        title: title.to_owned(),
+        subject: "Study".to_owned(),
+        picture: format!("study-{study}/chart.svg"),
+        description: format!("{seeds} seeds per point."),
+        command: format!("splitbrain study {study} -n {seeds}"),
+        links,
     }
+}
 
-    fn html(&self) -> String {
-        let Self { contents, sections } = self;
-        let style = style();
-        format!(
-            "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-             <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-             <title>splitbrain: gallery</title>\n<style>{style}</style>\n</head>\n<body>\n\
-             <header><h1>Gallery</h1><p class=\"address\">Failures of each protocol, with the \
-             commands that reproduce them</p></header>\n\
-             <nav><details><summary>Contents</summary><dl>\n{contents}</dl></details></nav>\n\
-             <main>\n{sections}</main>\n</body>\n</html>\n"
-        )
-    }
+/// Renders the index page. `contents` has a link for each protocol.
+fn index_html(contents: &[String], cards: &[Card]) -> String {
+    let style = read_file("src/report/page/page.css") + &read_file("tests/house/gallery.css");
+    let contents = contents.join(" · ");
+    let cards: String = cards.iter().map(Card::html).collect();
+    format!(
+        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
+         <title>splitbrain: gallery</title>\n<style>{style}</style>\n</head>\n<body>\n\
+         <header><h1>Gallery</h1><p class=\"address\">Runs of each protocol: ✗ violates a \
+         property, and ✓ does not. Unfold a card for its command.</p></header>\n\
+         <nav>{contents}</nav>\n<main>\n{cards}</main>\n</body>\n</html>\n"
+    )
 }
 
 /// Generates every file of the HTML gallery of example failures, keyed by path.
 fn gallery() -> Files {
     let mut files = Files::new();
-    let mut index = Index::default();
+    let mut contents = Vec::new();
+    let mut cards = Vec::new();
     for (title, patterns) in catalogue::grouped(RUNS.to_vec(), |(protocol, _)| protocol) {
         assert_ne!(title, catalogue::OTHERS, "{} must be a known protocol", patterns[0].0);
-        let link = |(protocol, runs): &(&str, &[GalleryRun])| {
-            format!("<a href=\"#{}\">{protocol}</a>", folder(runs[0].scenario))
-        };
-        let entries: Vec<String> = patterns.iter().map(link).collect();
-        let runs = patterns.into_iter().flat_map(|(_, runs)| runs);
-        let cards: String = runs.map(|shown| add_run_files(&mut files, shown)).collect();
-        index.add(title, &entries, &cards);
+        for (protocol, runs) in patterns {
+            contents.push(format!("<a href=\"#{}\">{protocol}</a>", folder(runs[0].scenario)));
+            cards.extend(runs.iter().map(|shown| add_run_files(&mut files, shown)));
+        }
     }
-    let entries = STUDIES.map(|(study, _)| format!("<a href=\"#study-{study}\">{study}</a>"));
-    let cards = STUDIES.map(|(study, seeds)| add_study_files(&mut files, study, seeds));
-    index.add("Studies", &entries, &cards.concat());
-    let sweep = "<a href=\"sweep.html\">The failures and the coverage of three systems, in 40 seeds each</a>";
-    index.add("Sweeps", &[sweep.to_owned()], &format!("<p>{sweep}</p>\n"));
+    cards.extend(STUDIES.map(|(study, seeds)| add_study_files(&mut files, study, seeds)));
+    contents.push(format!("<a href=\"#study-{}\">Studies</a>", STUDIES[0].0));
+    contents.push("<a href=\"sweep.html\">The report of a sweep</a>".to_owned());
+
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("gallery");
     fs::create_dir_all(&out).expect("the folder can be created");
     let systems =
@@ -712,7 +682,7 @@ fn gallery() -> Files {
     splitbrain(&out, &[&["sweep", "-n", "40", "--report", "sweep.html"], &systems[..]].concat());
     let text = fs::read_to_string(out.join("sweep.html")).expect("the file is readable");
     files.insert("sweep.html".to_owned(), text);
-    files.insert("index.html".to_owned(), index.html());
+    files.insert("index.html".to_owned(), index_html(&contents, &cards));
     files
 }
 
@@ -753,10 +723,8 @@ fn the_sequence_diagram_of_every_protocol_precedes_a_chart_of_its_violation_and_
         let property =
             violated.unwrap_or_else(|| panic!("{scenario} must violate a property")).property;
         let label = format!("{property} violated");
-        assert!(
-            picture.contains(&format!("{label}: ")),
-            "{scenario}: the caption must name the violated property"
-        );
+        let is_quoted = picture.contains(&format!("{label}: "));
+        assert_eq!(is_quoted, *name != "in_doubt", "{scenario}: a time chart quotes no witness");
         if face == "waterfall" {
             assert!(
                 picture.contains("class=\"row fault"),

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   shipped failures · omitted steps under random faults · planted bugs ──▶ story ──▶ the trace
+//!                                                              ├──▶ its diagram ──▶ the order of causes
 //!                                                              └──shrink──▶ story ──▶ all that was kept
 //! ```
 //!
@@ -22,7 +23,7 @@ use splitbrain::{
         network::LossReason,
         observe::trace::{Recording, TraceEntry, TraceKind},
     },
-    report::failure_summary::failure_summary,
+    report::{charts, failure_summary::failure_summary},
     scenario::{
         load::{edit, load},
         plan::Plan,
@@ -139,6 +140,71 @@ fn untold(run: &Run, story: &[Line]) -> Vec<String> {
     calls.map(|call| format!("{call:?}")).chain(faults.map(|entry| format!("{entry:?}"))).collect()
 }
 
+/// A line of a sequence diagram's table: an arrow, a note on one lane, or a band without a lane.
+struct Mark<'a> {
+    /// Empty for a response, a restart, or the message that led to the next step.
+    step: &'a str,
+    at: Time,
+    from: &'a str,
+    to: &'a str,
+    label: &'a str,
+}
+
+impl<'a> Mark<'a> {
+    fn parse(line: &'a str) -> Self {
+        let [step, nanos, from, to, label] = line.splitn(5, ',').collect::<Vec<_>>()[..] else {
+            panic!("a line has five cells: {line}")
+        };
+        Self { step, at: Time::from_nanos(nanos.parse().unwrap()), from, to, label }
+    }
+
+    /// Returns whether its sender sent something, or its receiver got its message, at its time.
+    fn is_in(&self, run: &Run) -> bool {
+        use TraceKind::{Deliver, End, Invoke, Lose, Reply, Send};
+        let name = |end| run.catalog.endpoint(end);
+        run.entries.iter().filter(|entry| entry.at == self.at).any(|entry| match entry.kind {
+            Send | Invoke | Reply | Lose(_) => name(entry.who) == self.from,
+            Deliver | End => name(entry.who) == self.to,
+            _ => false,
+        })
+    }
+
+    /// Returns whether it is an earlier step that reaches the node of `other`, or happens there.
+    fn may_cause(&self, other: &Self) -> bool {
+        let is_other_step = !self.step.is_empty() && self.step != other.step;
+        is_other_step
+            && self.at < other.at
+            && !other.from.is_empty()
+            && [self.from, self.to].contains(&other.from)
+    }
+}
+
+/// Returns the arrows of a diagram that are drawn at another time than their message's, and the
+/// marks that are drawn above a possible cause.
+fn out_of_order(run: &Run, table: &str) -> Vec<String> {
+    let marks: Vec<Mark<'_>> = table.lines().skip(1).map(Mark::parse).collect();
+    let mut problems = Vec::new();
+    for (index, mark) in marks.iter().enumerate() {
+        let mut later = marks[index + 1..].iter();
+        // A statement that waits for a connection of its pool has sent nothing yet.
+        let may_be_queued = table.contains("connection");
+        if !mark.to.is_empty() && !mark.is_in(run) && !may_be_queued {
+            problems.push(format!("no message at {}: {}", mark.at, mark.label));
+        }
+        // A message that a restarted node receives is drawn below the restart, although sent before.
+        let is_recovery = ["restarted", "resumed"].contains(&mark.label);
+        if let Some(cause) = later.find(|it| !is_recovery && it.may_cause(mark)) {
+            problems.push(format!("`{}` is above `{}`", mark.label, cause.label));
+        }
+    }
+    problems
+}
+
+fn sequence_table(run: &Run, plan: &Plan) -> String {
+    let sequence = charts::all(run, plan).into_iter().find(|(name, _)| *name == "sequence");
+    sequence.map(|(_, chart)| chart.csv).unwrap_or_default()
+}
+
 /// Returns the number of steps of a scenario's first failure, and what is wrong with its stories.
 fn examine(plan: &Plan) -> Option<(usize, Vec<String>)> {
     let mut runner = plan.runner();
@@ -155,6 +221,7 @@ fn examine(plan: &Plan) -> Option<(usize, Vec<String>)> {
     let shrunk = shrink(context, plan, seed, &original.fingerprints()[0]).unwrap().seen.run;
 
     let mut problems = untold(&shrunk, &story(&shrunk));
+    problems.extend(out_of_order(&original.run, &sequence_table(&original.run, plan)));
     for run in [&original.run, &shrunk] {
         let invented = story(run).into_iter().filter(|line| !is_in_trace(run, line));
         problems.extend(invented.map(|line| format!("not at {} ms: {}", line.at, line.text)));
@@ -239,4 +306,24 @@ fn a_dropped_step_and_a_step_of_another_time_or_transaction_are_noticed() {
     let vote = |at, txn| Line { at, text: format!("p1 voted yes on {txn}") };
     assert!(is_in_trace(&run, &vote(13, "t1")));
     assert!(!is_in_trace(&run, &vote(30, "t1")) && !is_in_trace(&run, &vote(13, "t2")));
+}
+
+#[test]
+fn a_response_above_its_cause_and_a_request_at_its_timeout_are_noticed() {
+    let text = crate::repository::read_file("tests/command/story/scenarios/swallowed_timeout.ron");
+    let plan = plan("swallowed", &text, &[]);
+    let run = plan.runner().run(Seed(1), Recording::Full);
+    let table = sequence_table(&run, &plan);
+    assert_eq!(out_of_order(&run, &table), [""; 0]);
+
+    let mut lines: Vec<&str> = table.lines().collect();
+    let position = |part: &str| lines.iter().position(|line| line.contains(part)).unwrap();
+    let [call, timeout, query, response] =
+        ["called people.add", "timed out", "ran SELECT", "rows 1"].map(position);
+    let [sent_at, timed_out_at] = [call, timeout].map(|it| Mark::parse(lines[it]).at.as_nanos());
+    let late_call = table.replace(&sent_at.to_string(), &(timed_out_at + 1).to_string());
+    assert!(out_of_order(&run, &late_call)[0].starts_with("no message"));
+
+    lines[query..=response].rotate_right(1);
+    assert!(out_of_order(&run, &lines.join("\n"))[0].contains("is above"));
 }

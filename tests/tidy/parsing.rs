@@ -49,6 +49,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("report/panic", "without_traceback", "a panic has only its message"),
     ("report/screen", "explanation", "a user's checker has only its note"),
     ("scenario/custom_history", "expand_citations", "its released signature has no finding"),
+    ("scenario/run", "is_program_failure", "a panic has only its message"),
     ("search/export", "without_numbers", "an exported path has only the text of a message"),
     ("search/fingerprint/shape", "", "fingerprints are released, and a user's checker has no kind"),
     ("search/shrink/retarget", "tokens", "ranks similar messages, and every guess is run"),

@@ -301,6 +301,9 @@ impl<Q: Clone> Caller<Q> {
             return self.give_up(id, AbandonReason::Breaker, ctx);
         }
         pending.attempts += 1;
+        if 1 < pending.attempts {
+            ctx.note(|| Work::Resent { call: id.0 });
+        }
         (pending.sent, pending.admission) = (true, Some(admission));
         ctx.send(pending.to.first, Message::Request { id, body: pending.body.clone() });
         ctx.set_timer(settings.timeout, Timer::Timeout(id));

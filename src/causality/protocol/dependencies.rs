@@ -11,8 +11,8 @@ use super::{
     turns::Statement,
 };
 use crate::{
-    base::fields::Scalar,
-    causality::{faults::node_at, graph::Path, prelude::*},
+    base::{fields::Scalar, order::Order as _},
+    causality::{faults::node_at, graph::Path, prelude::*, trace::reply_to},
     engine::{
         events::{
             facts::Fact,
@@ -26,15 +26,6 @@ use crate::{
 const TURNS_MAX: usize = 32;
 /// The number of entries before a message that are searched for the rest of its quorum.
 const QUORUM_ENTRIES_MAX: usize = 2_000;
-
-/// Returns the reply that a client received.
-pub(crate) fn reply_to<'r>(run: &'r Run, call: &HistoryEntry) -> Option<&'r TraceEntry> {
-    let (at, _) = call.ending.filter(|(_, outcome)| *outcome != OpOutcome::Unknown)?;
-    let later = &run.entries[run.entries.partition_point(|entry| entry.at < at)..];
-    let end = (later.iter().take_while(|entry| entry.at == at))
-        .find(|entry| entry.kind == TraceKind::End && run.operation(entry) == Some(call.op))?;
-    run.entry(end.cause).filter(|entry| entry.kind == TraceKind::Reply)
-}
 
 impl<'a> ProtocolGraph<'a> {
     pub(super) fn edges(&self, path: &Path) -> Vec<Edge> {
@@ -271,25 +262,35 @@ impl<'a> ProtocolGraph<'a> {
         Some(EdgeKind::MissedWrite.to(Vertex::Fact(signal)))
     }
 
-    /// Returns the nearest decision about a changed key, and the next poll if no poll found the change.
+    /// Returns the nearest decision about a changed key, the same decision of each other node, and
+    /// the next poll if no poll found the change.
     fn notes_on_key(&self, change: &Statement<'_>) -> Vec<Edge> {
         let Some(key) = subjects::changed_key(change.fact) else { return Vec::new() };
+        let notes = &self.run.counters.work;
         let mut remarks = Vec::new();
         let mut polls = Vec::new();
-        for (index, note) in self.run.counters.work.iter().enumerate() {
+        for (index, note) in notes.iter().enumerate() {
             match &note.work {
-                Work::Remark { key: own, .. } if *own == Some(Scalar::Int(key.into())) => {
-                    remarks.push((note.at.as_nanos().abs_diff(change.at.as_nanos()), index));
+                Work::Remark { key: own, text } if *own == Some(Scalar::Int(key.into())) => {
+                    remarks.push((text, index));
                 }
                 Work::Polled { keys, .. } if change.at <= note.at => polls.push((keys, index)),
                 _ => {}
             }
         }
 
-        let remark = remarks.into_iter().min();
-        let remark = remark.map(|(_, index)| EdgeKind::SameSubject.to(Vertex::Note(index)));
+        remarks
+            .order_by_key(|(_, it)| (notes[*it].at.as_nanos().abs_diff(change.at.as_nanos()), *it));
+        let mut edges = Vec::new();
+        let mut nodes = Set::new();
+        for &(text, index) in &remarks {
+            if text == remarks[0].0 && nodes.insert(notes[index].node) {
+                edges.push(EdgeKind::SameSubject.to(Vertex::Note(index)));
+            }
+        }
+
         let poll = polls.first().filter(|_| polls.iter().all(|(keys, _)| !keys.contains(&key)));
-        let poll = poll.map(|(_, index)| EdgeKind::MissedWrite.to(Vertex::Note(*index)));
-        remark.into_iter().chain(poll).collect()
+        edges.extend(poll.map(|(_, index)| EdgeKind::MissedWrite.to(Vertex::Note(*index))));
+        edges
     }
 }

@@ -25,6 +25,7 @@ use crate::{
         faults::{CrashMode, FaultAction, script::RandomDecision},
     },
 };
+use std::cmp::Reverse;
 
 /// The number of faults that join a slice only because they hit shared state.
 const SHARED_FAULTS_MAX: usize = 4;
@@ -39,7 +40,7 @@ type Involvement = Table<NodeId, Vec<Time>>;
 impl<'a> ProtocolGraph<'a> {
     pub(super) fn interruptions(&self) -> Vec<Edge> {
         let involvement = self.involvement();
-        let mut edges: Vec<Edge> = self.omitted_steps().collect();
+        let mut edges = self.omitted_steps();
 
         let mut crashes = Set::new();
         let facts = self.own_statements().rev().take(FACTS_MAX);
@@ -260,33 +261,48 @@ impl<'a> ProtocolGraph<'a> {
         entries.filter(move |it| it.who == record.who && events.contains(&it.event))
     }
 
-    /// Returns one skip of each omitted step: for the subjects if possible, and then the one that a
-    /// crash of its node followed soonest, or else the last.
-    fn omitted_steps(&self) -> impl Iterator<Item = Edge> {
-        let steps = (0..).zip(self.run.catalog.steps);
-        steps.filter(|(label, _)| self.run.catalog.is_omitted(*label)).filter_map(
-            |(label, step)| {
-                let is_guard = (self.run.judgements.iter()).any(|it| {
-                    it.property == step.guards && matches!(it.verdict, Verdict::Violated(_))
-                });
-                let rank = |skip: &&TraceEntry| {
-                    let mut later = self.faults.at(NodeId(skip.who.0), skip.at..=self.horizon);
-                    let crash = later.find(|(_, it)| it.is_crash() && skip.event < it.entry.event);
-                    let gap = crash.map(|(_, crash)| crash.entry.at.saturating_since(skip.at));
-                    // Without a horizon, later skips are repetitions.
-                    let recency =
-                        (self.horizon < Time::MAX).then_some(std::cmp::Reverse(skip.event));
-                    (!self.is_on_subject(skip.event), gap.is_none(), gap, recency)
-                };
-                let skips =
-                    omitted(self.run).filter(|it| it.label == label && it.at <= self.horizon);
-                let skip = skips.min_by_key(rank)?;
-                let kind = match is_guard || self.is_on_subject(skip.event) {
-                    true => EdgeKind::ProgramOrder,
-                    false => EdgeKind::SharedState,
-                };
-                Some(kind.to(Vertex::Omitted(skip.event)))
-            },
-        )
+    /// Returns an edge to one skip of each omitted step.
+    fn omitted_steps(&self) -> Vec<Edge> {
+        let mut edges = Vec::new();
+        for (label, step) in (0..).zip(self.run.catalog.steps) {
+            let skips = omitted(self.run).filter(|it| it.label == label && it.at <= self.horizon);
+            let Some(skip) = skips.min_by_key(|skip| self.rank_of(skip)) else { continue };
+            let is_guard = (self.run.judgements.iter())
+                .any(|it| it.property == step.guards && matches!(it.verdict, Verdict::Violated(_)));
+            let kind = match is_guard || self.is_on_subject(skip.event) {
+                true => EdgeKind::ProgramOrder,
+                false => EdgeKind::SharedState,
+            };
+            edges.push(kind.to(Vertex::Omitted(skip.event)));
+        }
+        edges
     }
+
+    fn rank_of(&self, skip: &TraceEntry) -> SkipRank {
+        let node = NodeId(skip.who.0);
+        let is_at_boot = self.turns.input(skip.event).is_some_and(|it| it.kind == TraceKind::Boot);
+        // A step of a recovery repairs the crash before it, so the next crash says nothing about it.
+        let mut later = self.faults.at(node, skip.at..=self.horizon).filter(|_| !is_at_boot);
+        let crash = later.find(|(_, it)| it.is_crash() && skip.event < it.entry.event);
+        SkipRank {
+            is_off_subject: !self.is_on_subject(skip.event),
+            is_at_first_boot: is_at_boot && self.faults.crash_before(node, skip.event).is_none(),
+            has_no_crash_after: crash.is_none(),
+            time_to_crash: crash.map(|(_, it)| it.entry.at.saturating_since(skip.at)),
+            // Without a horizon, later skips are repetitions.
+            age: (self.horizon < Time::MAX).then_some(Reverse(skip.event)),
+        }
+    }
+}
+
+/// Orders the skips of one step. The least is the likeliest to have done harm.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SkipRank {
+    is_off_subject: bool,
+    /// A node that starts for the first time has nothing to recover.
+    is_at_first_boot: bool,
+    has_no_crash_after: bool,
+    /// A crash soon after a skipped write or sync loses what that would have kept.
+    time_to_crash: Option<Duration>,
+    age: Option<Reverse<EventId>>,
 }

@@ -9,12 +9,13 @@
 //! Which fields a handler reads is unknown. A field that it changes is likelier than another, and a
 //! cited handler's reads matter more than those of one further back, so these edges are shorter.
 
-use super::{ProtocolGraph, reply_to};
+use super::ProtocolGraph;
 use crate::{
     causality::{
         faults::{FaultKind, node_at},
         graph::Path,
         prelude::*,
+        trace::reply_to,
     },
     engine::{network::Endpoint, observe::changes::StateChange},
 };

@@ -134,6 +134,10 @@ pub(super) fn of_payload(fields: &PayloadFields) -> Vec<Subject> {
     subjects
 }
 
+pub(crate) fn requests_of(fields: &PayloadFields) -> Vec<Subject> {
+    of_payload(fields).into_iter().filter(|subject| subject.is_request()).collect()
+}
+
 /// Returns the key of a row that a fact stores, deletes or commits.
 pub(crate) const fn changed_key(fact: Fact) -> Option<u32> {
     match fact {

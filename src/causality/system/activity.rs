@@ -283,7 +283,7 @@ impl<'a> Activity<'a> {
     }
 
     /// Returns the start of a pause that began while an action was open.
-    pub(crate) fn pause_within(&self, place: Place) -> Option<Time> {
+    fn pause_within(&self, place: Place) -> Option<Time> {
         let node = self.executions[place.execution].node;
         let performed = self.action(place);
         let pauses = self.spans.paused.iter().filter(|pause| pause.subject == node);

@@ -10,6 +10,7 @@ use super::{
     activity::{Event, kind_of, role_of, value_of},
     executions::Performed,
     inputs::{Target, inputs},
+    versions::is_selected,
 };
 use crate::{
     base::{order::Order as _, symbol::Symbol},
@@ -17,6 +18,7 @@ use crate::{
     causality::{graph::Path, prelude::*},
     engine::observe::work::{ActionEffect, Selection},
 };
+use std::collections::BTreeSet;
 
 /// The number of failed or slow actions of a worker's loop that a step of it depends on.
 const LOOP_TROUBLES_MAX: usize = 2;
@@ -221,10 +223,11 @@ impl SystemGraph<'_> {
         let [seen, later] = activity.split_at_read(place, selection);
 
         if !performed.is_write() || performed.rows() == Some(0) || performed.has_failed() {
-            let source = seen.iter().rfind(|it| self.may_have_returned(place, **it));
-            let source = source.map(|&version| match activity.events[version].kind {
-                EventKind::Deleted => (EdgeKind::RemovedBy, version),
-                _ => (EdgeKind::ReadFrom, version),
+            let source = self.source_of(place, selection, &seen).map(|version| {
+                match activity.events[version].kind {
+                    EventKind::Deleted => (EdgeKind::RemovedBy, version),
+                    _ => (EdgeKind::ReadFrom, version),
+                }
             });
             let missed = self.missed((place, selection), &later, until);
             return source
@@ -238,6 +241,30 @@ impl SystemGraph<'_> {
         let uses_value = selection.columns.as_ref().is_none_or(|it| it.iter().any(is_changed));
         let earlier = seen.iter().rfind(|it| uses_value && activity.writer(**it) != Some(place));
         Vec::from_iter(earlier.map(|version| (EdgeKind::Follows, *version)))
+    }
+
+    /// Returns the version that explains a read's result, among those that it has `seen`: the latest
+    /// one, unless that has only moved its row out of the selection while another row is still in it.
+    fn source_of(&self, read: Place, selection: &Selection, seen: &[usize]) -> Option<usize> {
+        let activity = self.activity;
+        let mut candidates =
+            seen.iter().copied().rev().filter(|it| self.may_have_returned(read, *it));
+        let latest = candidates.clone().next()?;
+        if activity.events[latest].kind == EventKind::Deleted
+            || activity.action(read).rows() == Some(0)
+        {
+            return Some(latest);
+        }
+
+        let mut replaced = BTreeSet::new();
+        let present = candidates.find(|&index| {
+            let version = activity.version(index);
+            let is_current = replaced.insert(&version.item);
+            is_current
+                && activity.events[index].kind != EventKind::Deleted
+                && is_selected(&version.after, selection)
+        });
+        Some(present.unwrap_or(latest))
     }
 
     /// Returns `false` if a read has returned one row, whose key is not that of a version.

@@ -16,7 +16,7 @@ use crate::{
     causality::prelude::*,
     engine::events::named::EventValue,
     engine::observe::work::{
-        Action, ActionEffect, Answer, Delivery, Input, Selection, Work, WorkNote,
+        Action, ActionEffect, Answer, Delivery, Input, Selection, ServerChoice, Work, WorkNote,
     },
 };
 use std::{borrow::Cow, collections::BTreeMap};
@@ -65,12 +65,16 @@ pub(crate) struct Performed<'a> {
     pub(crate) call: u64,
     /// The failed attempts that were repeated, with their reasons.
     pub(crate) retries: Vec<(&'a WorkNote, &'static str)>,
+    /// The starts of the attempts after the first.
+    pub(crate) resends: Vec<&'a WorkNote>,
+    /// Whether it has failed because its connection was reset.
+    pub(crate) is_reset: bool,
     /// The start of a wait for a lock or a connection, and the index of the execution that held it.
     pub(crate) blocked: Option<(&'a WorkNote, usize)>,
     /// The execution that it waited for last, if that is another one.
     pub(crate) last_holder: Option<usize>,
-    /// The seed's choices for it, each with the way to remove it.
-    pub(crate) choices: Vec<(&'a str, &'static str)>,
+    /// The seed's choices for it.
+    pub(crate) choices: Vec<&'a ServerChoice>,
     /// Whether a rollback to a savepoint has undone it.
     pub(crate) is_undone: bool,
     pub(crate) answer: Option<(&'a WorkNote, &'a Answer)>,
@@ -225,6 +229,15 @@ pub(crate) fn of(run: &Run) -> Vec<Execution<'_>> {
                 let Some(&(index, action)) = calls.get(&(node, call)) else { continue };
                 executions[index].actions[action].retries.push((note, reason));
             }
+            Work::Resent { call } => {
+                let Some(&(index, action)) = calls.get(&(node, call)) else { continue };
+                executions[index].actions[action].resends.push(note);
+            }
+            Work::Reset { call } => {
+                let Some(&(index, action)) = calls.get(&(node, call)) else { continue };
+                let statement = &mut executions[index].actions[action];
+                statement.is_reset |= statement.answer.is_none();
+            }
             Work::Blocked { call, holder } => {
                 let (Some(&(index, action)), Some(&(holder, _))) =
                     (calls.get(&(node, call)), calls.get(&holder))
@@ -307,7 +320,7 @@ fn add_remote_note<'a>(actions: &mut [Performed<'a>], work: &'a Work) {
     let Some((last, earlier)) = actions.split_last_mut() else { return };
     match *work {
         Work::Committed { position, .. } => last.position = Some(position),
-        Work::Chose { ref choice, remedy, .. } => last.choices.push((choice, remedy)),
+        Work::Chose { ref choice, .. } => last.choices.push(choice),
         Work::Undone { since, .. } => {
             let later = earlier.iter_mut().rev().take_while(|action| since <= action.start.at);
             later.for_each(|action| action.is_undone |= action.call == last.call);
@@ -347,23 +360,20 @@ fn advance<'a>(execution: &mut Execution<'a>, note: &'a WorkNote, code: &actions
             if let Some(last) = execution.reached.last_mut().filter(is_written) {
                 last.performed.get_or_insert(execution.actions.len());
             }
-            let start = note;
-            let retries = Vec::new();
-            let blocked = None;
-            let answer = None;
-            let returned = None;
             execution.actions.push(Performed {
                 action,
-                start,
+                start: note,
                 slot,
                 call,
-                retries,
-                blocked,
+                retries: Vec::new(),
+                resends: Vec::new(),
+                is_reset: false,
+                blocked: None,
                 last_holder: None,
                 choices: Vec::new(),
                 is_undone: false,
-                answer,
-                returned,
+                answer: None,
+                returned: None,
                 ends_transaction: false,
                 commit: execution.actions.len(),
                 position: None,

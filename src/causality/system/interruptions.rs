@@ -42,7 +42,8 @@ impl SystemGraph<'_> {
             Vertex::End(index) if self.has_gone_wrong(step) => self.execution_faults(index),
             Vertex::Action(place) => {
                 let lost = activity.versions_of(place).take(1).flat_map(|it| self.loss_of(it));
-                self.attempt_faults(place).into_iter().chain(lost).collect()
+                let reset = self.cause_of_reset(place);
+                self.attempt_faults(place).into_iter().chain(reset).chain(lost).collect()
             }
             Vertex::Event(index) => match activity.events[index] {
                 Event { kind: EventKind::Elected | EventKind::Restored, node, at, .. } => {
@@ -204,6 +205,24 @@ impl SystemGraph<'_> {
             edges.push(EdgeKind::WaitsFor.to(Vertex::Busy(target, at)));
         }
         edges
+    }
+
+    /// Returns the crash that closed the connection on which an action failed: the last one of its
+    /// database, if the node has heard nothing from there between that crash and the action.
+    fn cause_of_reset(&self, place: Place) -> Option<Edge> {
+        let run = self.activity.run;
+        let statement = self.activity.action(place);
+        let role = role_of(run, statement.action.target.filter(|_| statement.is_reset)?);
+        let (vertex, crash) = self.faults.lasting().rfind(|(_, fault)| {
+            fault.is_crash() && fault.entry.at <= statement.end() && self.hits_role(fault, role)
+        })?;
+
+        let link = (statement.start.node.into(), crash.entry.who);
+        let has_reconnected = run.entries.iter().any(|entry| {
+            (crash.until..statement.start.at).contains(&entry.at)
+                && (entry.kind, (entry.who, entry.peer)) == (TraceKind::Deliver, link)
+        });
+        (!has_reconnected).then(|| EdgeKind::InterruptedBy.to(vertex))
     }
 
     /// Returns the faults on the way of each message of an action that arrived late or never.

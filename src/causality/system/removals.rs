@@ -4,6 +4,7 @@
 //!   an insert or a claim ──▶ the delete or the update that made room for it
 //!   an access of a cache ──▶ the expiry or the restart that removed its key
 //!   the witness ──▶ the executions on its subjects that were cut off or rolled back
+//!               ──▶ their writes that matched no row
 //! ```
 //!
 //! These steps leave no version that a later step reads, so no dependency on data leads to them.
@@ -22,6 +23,9 @@ use crate::{
 
 /// The number of interrupted executions that the witness has an edge to.
 const WITHHELD_MAX: usize = 2;
+/// The number of writes without a matching row that it has an edge to. Earlier ones are usually
+/// retries or polls that found the same.
+const EMPTY_WRITES_MAX: usize = 2;
 
 impl SystemGraph<'_> {
     pub(super) fn removals(&self, step: Vertex) -> Vec<Edge> {
@@ -149,24 +153,53 @@ impl SystemGraph<'_> {
         self.names.iter().any(|name| *name == table || owner(*name) == table.as_str())
     }
 
+    /// Returns the executions for a cited request or on the witness's key that began up to the
+    /// horizon, the latest first.
+    fn executions_on_subject(&self) -> impl Iterator<Item = usize> {
+        let executions = &self.activity.executions;
+        (0..executions.partition_point(|it| it.start.at <= self.horizon)).rev().filter(|index| {
+            let execution = &executions[*index];
+            execution.request().is_some_and(|it| self.requests.contains(&it))
+                || self.key.as_ref().is_some_and(|key| execution.has(key))
+        })
+    }
+
     /// Returns the ends of the last executions on the witness's subjects whose effect never came. A
     /// race explains the violation without them.
     pub(super) fn withheld_effects(&self) -> Vec<Edge> {
-        let activity = self.activity;
-        let is_withheld = |index: &usize| {
-            let execution = &activity.executions[*index];
-            let is_own = execution.request().is_some_and(|it| self.requests.contains(&it))
-                || self.key.as_ref().is_some_and(|key| execution.has(key));
-            (is_own && activity.end_of(execution) <= self.horizon)
-                && (activity.crash_of(execution).is_some()
-                    || self.undone_writes(*index).next().is_some())
-        };
+        if self.cause.race.is_some() {
+            return Vec::new();
+        }
         let cited_at = self.citations.last().map_or(self.horizon, |last| last.citation.at);
-        let earlier = 0..activity.executions.partition_point(|it| it.start.at <= cited_at);
-        let withheld = earlier.rev().filter(|_| self.cause.race.is_none()).filter(is_withheld);
-        withheld
-            .take(WITHHELD_MAX)
-            .map(|index| EdgeKind::RemovedBy.to(Vertex::End(index)))
+        let withheld = self.executions_on_subject().filter(|index| {
+            let execution = &self.activity.executions[*index];
+            let has_no_effect = self.activity.crash_of(execution).is_some()
+                || self.undone_writes(*index).next().is_some();
+            execution.start.at <= cited_at
+                && self.activity.end_of(execution) <= self.horizon
+                && has_no_effect
+        });
+        withheld.take(WITHHELD_MAX).map(|it| EdgeKind::RemovedBy.to(Vertex::End(it))).collect()
+    }
+
+    /// Returns the last writes on the witness's subjects that matched no row, and whose handlers went
+    /// on as if they had written.
+    pub(super) fn empty_writes(&self) -> Vec<Edge> {
+        let activity = self.activity;
+        let succeeded = (self.executions_on_subject())
+            .filter(|index| matches!(activity.executions[*index].end, Some((_, None))));
+        let places = succeeded.flat_map(|index| activity.places(index).rev());
+        let empty = places.filter(|place| {
+            let write = activity.action(*place);
+            write.action.kind == ActionEffect::Write
+                && !write.writes().is_empty()
+                && write.rows() == Some(0)
+                && write.start.at <= self.horizon
+                && !activity.is_written_again(*place)
+        });
+        empty
+            .take(EMPTY_WRITES_MAX)
+            .map(|it| EdgeKind::SameSubject.to(Vertex::Action(it)))
             .collect()
     }
 }
@@ -200,5 +233,13 @@ impl Activity<'_> {
             })
         };
         has_changed_rows && is_abandoned && last.position.is_none() && !has_effect()
+    }
+
+    /// Returns whether an execution writes the tables of an action later too, as a loop of retries does.
+    fn is_written_again(&self, place: Place) -> bool {
+        let actions = &self.executions[place.execution].actions;
+        let tables = &actions[place.action].action.tables;
+        let mut later = actions[place.action + 1..].iter();
+        later.any(|it| it.action.kind == ActionEffect::Write && it.action.tables == *tables)
     }
 }

@@ -45,7 +45,7 @@ pub(crate) struct Version {
     /// Whether it is a row, and its field `request` is not a column that a schema declares.
     pub(crate) names_request: bool,
     /// The hidden id of a SQL row, or the item's key. A provider's effects have none.
-    item: Option<EventValue>,
+    pub(super) item: Option<EventValue>,
     writer: OnceCell<Option<Place>>,
 }
 

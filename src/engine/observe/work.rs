@@ -16,6 +16,9 @@ use crate::base::{
     time::Time,
 };
 
+/// The label of the draw that decides whether a database makes any [`Work::Chose`].
+pub(crate) const RANDOM_CHOICES: &str = "random choices";
+
 #[derive(Clone, Debug)]
 pub(crate) struct WorkNote {
     pub(crate) at: Time,
@@ -74,6 +77,14 @@ pub(crate) enum Work {
         call: u64,
         reason: &'static str,
     },
+    /// A further attempt of the call has been sent.
+    Resent {
+        call: u64,
+    },
+    /// The connection of a session has been reset.
+    Reset {
+        call: u64,
+    },
     /// The call waits for a lock of another node's call.
     Blocked {
         call: u64,
@@ -89,8 +100,7 @@ pub(crate) enum Work {
     /// A database has made a choice for another node's call, where the product is free.
     Chose {
         call: (NodeId, u64),
-        choice: String,
-        remedy: &'static str,
+        choice: ServerChoice,
     },
     /// Another node's call has rolled back to a savepoint that it defined at this time.
     Undone {
@@ -165,6 +175,16 @@ impl Work {
     pub(crate) fn remark_on(key: u32, text: String) -> Self {
         Self::Remark { text, key: Some(Scalar::Int(key.into())) }
     }
+}
+
+/// What a database has chosen where its product is free.
+#[derive(Clone, Debug)]
+pub(crate) struct ServerChoice {
+    pub(crate) text: String,
+    /// How an application stops depending on it.
+    pub(crate) remedy: &'static str,
+    /// Whether the remedy helps only against an aborted transaction.
+    pub(crate) avoids_abort: bool,
 }
 
 /// The start of an execution, or its state after an answer.

@@ -100,7 +100,7 @@ fn parse_step(step: &mut Object<'_>) -> Result<StepInfo, String> {
     if !guards.is_empty() {
         validate_name(&guards)?;
     }
-    Ok(StepInfo { name, guards: intern(&guards), doc: "A step of the program." })
+    Ok(StepInfo { name, guards: intern(&guards), doc: "" })
 }
 
 fn parse_event(event: &mut Object<'_>) -> Result<EventSchema, String> {

@@ -1,11 +1,11 @@
-//! The caption below a time chart: the violated properties with their witnesses, and the faults.
+//! The caption below a time chart: the faults, and the violations that it does not mark.
 //!
 //! ```text
-//!   isolation violated: t1 wrote 90 to key 0 after t2 …
+//!   Also violated: isolation.
 //!   Fault: w1 paused for 600ms (at 0.020s).
 //! ```
 //!
-//! A chart is often shown without its report, so it repeats the verdict.
+//! Only the chart of a violation quotes a witness. The others stand below it in the report.
 
 use super::faults::Fault;
 use crate::{
@@ -91,11 +91,11 @@ pub(super) struct Caption {
 }
 
 impl Caption {
-    /// Lists the violations and faults of a run.
+    /// Lists the faults of a run, and names the violations after the first.
     pub(super) fn of(run: &Run, faults: &[Fault]) -> Self {
         let mut caption = Self::default();
         let violations = violations(run);
-        caption.add_violations(&violations);
+        caption.name_violations(violations.get(1..).unwrap_or_default());
         caption.add_faults(faults, violations.first().and_then(Violation::at));
         caption
     }
@@ -115,6 +115,10 @@ impl Caption {
         for violation in quoted {
             self.add(&violation.statement(), Colour::Red);
         }
+        self.name_violations(others);
+    }
+
+    fn name_violations(&mut self, others: &[Violation<'_>]) {
         if !others.is_empty() {
             let names: Vec<&str> = others.iter().map(|violation| violation.property).collect();
             self.add(&format!("Also violated: {}.", names.join(", ")), Colour::Red);

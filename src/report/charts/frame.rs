@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    engine::events::signal::Signal,
+    engine::events::{operations::OpOutcome, signal::Signal},
     report::{
         picture::{Colour, Picture, Width},
         prelude::*,
@@ -81,7 +81,7 @@ impl ChartFrame<'_> {
         self.draw_with_caption(&Caption::default(), drawing)
     }
 
-    /// Like [`Self::draw`], with a caption that lists the violations and faults of `run`.
+    /// Like [`Self::draw`], with a caption that lists the faults of `run`.
     pub(super) fn draw_run(&self, run: &Run, drawing: impl FnOnce(&Canvas<'_>)) -> String {
         self.draw_with_caption(&Caption::of(run, &faults::of(run, &RunSpans::of(run))), drawing)
     }
@@ -177,25 +177,31 @@ pub(super) fn time_range(run: &Run) -> Range<f64> {
     range(0.0, seconds(axis_end(run)) * 1.02)
 }
 
-/// Returns the last instant that the charts of a run show. If only heartbeats and polls happen in
-/// the second half of the run, the axis ends shortly after the last request, fact, sync or fault.
+/// Returns the last instant that the charts of a run show: shortly after the last request, response,
+/// fact, sync or fault. Heartbeats, polls and the timeouts of clients may go on for much longer.
 pub(super) fn axis_end(run: &Run) -> Time {
     use TraceKind::*;
     let last_event = run.end.quiet_at;
     let is_activity = |entry: &&TraceEntry| {
-        matches!(entry.kind, Invoke | End | Force | Durable | Sync | Synced | SyncFailed)
+        matches!(entry.kind, Invoke | Reply | Force | Durable | Sync | Synced | SyncFailed)
             || matches!(entry.kind, Crash | Boot | Pause | Resume | Cut | Mend | Disturb)
     };
     let entry = run.entries.iter().rfind(is_activity).map(|entry| entry.at);
+    let endings = run.history.iter().filter_map(|call| call.ending);
+    let answered = endings.filter(|(_, it)| *it != OpOutcome::Unknown).map(|(at, _)| at);
     // Nodes report their final state at the last event.
     let is_fact = |it: &&Signal| matches!(it.what, SignalKind::Stated(..)) && it.at < last_event;
     let fact = run.signals.iter().rfind(is_fact).map(|signal| signal.at);
     let violations = violations(run);
     let timed = violations.iter().filter(|violation| !violation.is_eventual());
     let marked = timed.filter_map(|violation| Some(violation.marker(run)?.0));
-    let Some(active) = marked.chain(entry).chain(fact).max() else { return last_event };
-    let length = active.saturating_since(Time::ZERO);
-    if length.is_zero() || last_event < active + length { last_event } else { active + length / 16 }
+
+    match marked.chain(entry).chain(answered).chain(fact).max() {
+        Some(active) if Time::ZERO < active => {
+            last_event.min(active + active.saturating_since(Time::ZERO) / 16)
+        }
+        _ => last_event,
+    }
 }
 
 pub(super) fn seconds(at: Time) -> f64 {

@@ -22,12 +22,16 @@ use std::fmt::Write as _;
 
 /// Number of time windows per run.
 const WINDOWS: u64 = 48;
+/// The last of this many windows also counts all later timeouts, which keeps the table short.
+const WINDOWS_MAX: u64 = 4 * WINDOWS;
 
 /// Charts the rate of requests and of each outcome per time window.
 pub(super) fn throughput(run: &Run) -> Chart {
     let end = super::frame::axis_end(run).as_nanos().max(1);
     let width = end.div_ceil(WINDOWS).max(1);
-    let windows = end.div_ceil(width) as usize;
+    // A client's timeout may come after the end of the axis. It is counted only in the table.
+    let last_ending = run.history.iter().filter_map(|entry| Some(entry.ending?.0.as_nanos())).max();
+    let windows = end.max(last_ending.unwrap_or(0)).div_ceil(width).min(WINDOWS_MAX) as usize;
     let mut counts = vec![[0_u64; 4]; windows];
     let window_of = |at: Time| ((at.as_nanos() / width) as usize).min(windows - 1);
     for entry in &run.history {

@@ -127,7 +127,9 @@ pub(super) fn violation(run: &Run, plan: &Plan, story: Option<&Story>) -> Option
     add_citations(&mut scene, run, violation);
     let faults = faults::of(run, &RunSpans::of(run));
     add_faults(&mut scene, run, &faults, violation.at().unwrap_or(Time::MAX));
-    for step in steps.iter().filter(|step| step.kind == StepKind::Fault) {
+    // A fault that is told as "during the run" has no place on the axis.
+    let is_timed = |step: &&Step| step.event.is_some() || Time::ZERO < step.at;
+    for step in steps.iter().filter(is_timed).filter(|step| step.kind == StepKind::Fault) {
         let item = fault_of(step, &faults, run);
         scene.include_cause(item.since);
         if !scene.has(&item) {

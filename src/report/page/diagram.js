@@ -6,10 +6,13 @@
 // messages, shapes, texts. Where things stand is computed once per change of the view.
 
 const LEFT = 92;
+// The column of texts in an annotated view: its least width, the width of a letter, and its distance
+// from the last lifeline, which leaves room for a handler with four sends.
+const TEXT_WIDTH_MIN = 260, LETTER_WIDTH = 7, TEXT_GAP = 66;
 
 const diagram = {
   canvas: byId("canvas"), scroller: byId("scroller"), tall: byId("tall"),
-  shown: new Int32Array(0), scale: null, column: [], order: [], arrows: null, cone: null, width: 0, margin: 0, drawn: [], labels: [], labelBoxes: [], pending: false,
+  shown: new Int32Array(0), scale: null, column: [], order: [], arrows: null, cone: null, width: 0, margin: 0, textLeft: 0, drawn: [], labels: [], labelBoxes: [], pending: false,
 };
 
 // Lays everything out anew, and keeps the instant in the middle where it is.
@@ -17,13 +20,18 @@ function layOut() {
   const d = diagram, room = Math.max(200, d.scroller.clientHeight);
   const middle = d.scale ? atY(d.scale, d.scroller.scrollTop + room / 2) : null;
   d.shown = shownEvents();
-  d.scale = scaleOf(d.shown, view.s, view.z, room, Math.max(20, Math.floor((d.scroller.clientWidth - LEFT - 16) / 7)));
+  const across = d.scroller.clientWidth, isNarrow = across < 500;
   // The margin holds the labels of the last column. A phone gives it up for more columns.
-  const isNarrow = d.scroller.clientWidth < 500;
-  d.margin = isNarrow ? 40 : 150;
-  const lanes = d.scroller.clientWidth - LEFT - 40 - d.margin, spacingMin = isNarrow ? 52 : view.f ? 64 : 118;
-  d.order = columnOrder(d.shown, 1 + lanes / spacingMin);
-  const spacing = Math.max(spacingMin, lanes / Math.max(1, d.order.length - 1));
+  d.margin = isNarrow ? 40 : 90;
+  const spacingMin = isNarrow ? 52 : 58, lanesMax = across - LEFT - 40 - d.margin;
+  d.order = columnOrder(d.shown, 1 + lanesMax / spacingMin);
+  // In an annotated view, the texts get a column of their own if the lifelines leave room for it.
+  const gaps = Math.max(1, d.order.length - 1), spare = across - LEFT - 40 - TEXT_GAP - gaps * spacingMin;
+  const beside = isAnnotated() && TEXT_WIDTH_MIN <= spare;
+  if (beside) d.margin = TEXT_GAP + Math.min(spare, Math.max(TEXT_WIDTH_MIN, across / 2));
+  d.textLeft = beside ? across - d.margin + TEXT_GAP : LEFT + 4;
+  d.scale = scaleOf(d.shown, view.s, view.z, room, { letters: Math.max(20, Math.floor((across - d.textLeft - 12) / LETTER_WIDTH)), beside });
+  const spacing = Math.max(spacingMin, (across - LEFT - 40 - d.margin) / gaps);
   d.column = [];
   d.order.forEach((end, place) => { d.column[end] = LEFT + 40 + place * spacing; });
   d.spacing = spacing;
@@ -93,7 +101,7 @@ function paint() {
   d.drawn = d.order.flatMap((end) => drawStrips(pen, scale, end, d.column[end], top, bottom, top, labels));
   paintOperations(pen, top, bottom, isDense);
   paintSilences(pen, top, bottom, labels);
-  if (!isDense) paintLocals(pen, first, last, top, labels);
+  if (!isDense && !isAnnotated()) paintLocals(pen, first, last, top, labels);
   paintArrows(pen, top, bottom, isDense ? null : labels);
   paintShapes(pen, first, last, top, isDense ? null : labels);
   labels.finish();
@@ -106,9 +114,11 @@ function paint() {
 }
 
 function paintNotes(top, bottom, left, labels) {
-  for (const { text, isCitation, y } of diagram.scale.notes) {
-    const style = isCitation ? { font: "600 " + FONT, colour: colours.danger } : { font: MONO };
-    if (top < y && y < bottom) labels.place(text, left + LEFT + 4, y - top, { ...style, must: true });
+  for (const { text, isCitation, event, y } of diagram.scale.notes) {
+    if (y <= top || bottom <= y) continue;
+    const isFault = codeOf(event) === "Crash" || isOmittedStep(event);
+    const style = { font: isCitation ? "600 " + FONT : MONO, colour: isCitation || isFault ? colours.danger : colours.ink };
+    labels.place(text, left + diagram.textLeft, y - top, { ...style, alpha: alphaOf(event), must: true });
   }
 }
 
@@ -125,7 +135,7 @@ function paintBands(pen, top, bottom, labels) {
     pen.moveTo(right - 6, y0 - top); pen.lineTo(right, y0 - top); pen.lineTo(right, y1 - top); pen.lineTo(right - 6, y1 - top);
     pen.stroke();
     const y = (Math.max(y0, top + TOP) + Math.min(y1, bottom)) / 2 - top;
-    labels.place("≠ partition", right + 6, y, { colour: colours.danger, must: true });
+    if (!isAnnotated()) labels.place("≠ partition", right + 6, y, { colour: colours.danger, must: true });
   }
   if (background.healed !== null) {
     const y = yAt(diagram.scale, background.healed);
@@ -191,15 +201,14 @@ function paintSilences(pen, top, bottom, labels) {
     for (let x = LEFT, up = 0; x <= diagram.width - diagram.margin + 34; x += 9, up = 1 - up) pen.lineTo(x, y + (up ? -3 : 3));
     pen.stroke();
     const text = span(silence.span) + (silence.omitted ? `, ${counted(silence.omitted, "event")} hidden` : " without events");
-    labels.place(text, LEFT + 2, y, { colour: colours.faint, must: true });
+    labels.place(text, diagram.textLeft, y, { colour: colours.faint, must: true });
   }
 }
 
-// Labels local events up to the next column. In an annotated view, the whole row is available.
+// Labels local events with their text, or with its first words, if that fits before the next column.
 function paintLocals(pen, first, last, top, labels) {
   const { shown, scale, column, order } = diagram;
   const told = new Set(["Force", "Write", "Timer", "Crash", "Boot", "Pause", "Resume", "Disturb", "Sync", "SyncFailed"]);
-  if (isAnnotated()) for (const code of ["Deliver", "Lose", "Invoke", "End", "Step", "FileWrite", "Read"]) told.add(code);
   for (let k = first; k < last; k++) {
     const i = shown[k], code = codeOf(i).split("(")[0];
     if (isEverywhere(i)) {
@@ -207,18 +216,13 @@ function paintLocals(pen, first, last, top, labels) {
       continue;
     }
     if (!told.has(code) && !isOmittedStep(i) || column[E.who[i]] === undefined || code === "Boot" && E.at[i] === 0) continue;
-    if (scale.notes.some((note) => note.event === i && !note.isCitation)) continue;
     let end = k;
     while (end + 1 < last && scale.y[shown[end + 1]] === scale.y[i] && E.who[shown[end + 1]] === E.who[i]) end++;
     const x = xOf(shown[end]) + 14, next = order[order.indexOf(E.who[i]) + 1];
-    const isWide = isAnnotated() || isOmittedStep(i), toLeft = xOf(i) - 14 - LEFT;
-    const toRight = (isWide ? diagram.width - 8 : next === undefined ? diagram.width - 8 : column[next] - 12) - x;
-    const goesLeft = isWide && textOf(i).length * 6.4 > toRight && toLeft > toRight;
-    const text = clip(textOf(i), Math.floor((goesLeft ? toLeft : toRight) / 6.4));
+    const room = (next === undefined || isOmittedStep(i) ? diagram.width - 8 : column[next] - 8) - x;
+    const text = [textOf(i), textOf(i).split("(")[0], nameOf(i)].find((one) => one.length * 6.4 <= room);
     const colour = code === "Crash" || isOmittedStep(i) ? colours.danger : colours.faint;
-    pen.globalAlpha = alphaOf(i);
-    if (text.length > 3) labels.place(text, goesLeft ? toLeft + LEFT : x, scale.y[i] - top, { align: goesLeft ? "right" : "left", font: MONO, colour });
-    pen.globalAlpha = 1;
+    if (text) labels.place(text, x, scale.y[i] - top, { font: MONO, colour, alpha: alphaOf(i) });
   }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   <meta> CSP                             allows one script, one style and data: images
-//!   header · story · verdicts              readable without scripts
+//!   header · verdict · story               readable without scripts
+//!   charts · folded parts                  the checks, the architecture, and every event
 //!   <script type=application/json> data    every < is written as \u003c
 //!   <script> viewer                        the only executable script
 //! ```
@@ -15,6 +16,7 @@ use super::{
     super::{
         architecture,
         highlights::highlights,
+        panic::shown_name,
         story::{Story, waterfall::Waterfall},
         svg::{escape, prose},
         text::plural,
@@ -80,8 +82,22 @@ pub(super) fn document(
     }
     let mut out = html_head(&format!("{} (seed {})", run.title, run.seed), &script, &style);
     out += &header(run);
-    out.extend(story.map(|story| opening::section(run, plan, story, waterfall.as_ref())));
-    out += &verdicts(run, options, story.is_none());
+    if let Some(story) = story {
+        out += &opening::section(run, plan, story, waterfall.as_ref());
+        out += &other_violations(run, story);
+    } else {
+        out += &verdicts(run, options);
+        out.extend(opening::request_section(run, plan));
+    }
+    out += "<div id=\"lead-charts\"></div>\n";
+    if !options.command.is_empty() {
+        let command = escape(&options.command);
+        _ = writeln!(
+            out,
+            "<p class=\"again\">Reproduce: <code id=\"command\">{command}</code></p>"
+        );
+    }
+    out += &if story.is_some() { folded_checks(run, options) } else { highlights_html(run) };
     out.extend(architecture);
     out += &REPORT.concat(&["body.html"]);
     _ = writeln!(
@@ -137,7 +153,7 @@ fn header(run: &Run) -> String {
     let address = format!("{}@{}", run.name, run.seed);
     _ = writeln!(
         out,
-        "<a class=\"skip\" href=\"#table\">Skip to the table of events</a>\n<header>\n<h1>{}</h1>\n\
+        "<a class=\"skip\" href=\"#explorer\">Skip to the events</a>\n<header>\n<h1>{}</h1>\n\
          <p class=\"address\"><code id=\"address\">{}</code> · {} · {} · trace <code>{:.12}</code></p>",
         escape(&run.title),
         escape(&address),
@@ -149,10 +165,9 @@ fn header(run: &Run) -> String {
             <button type=\"button\" id=\"help-button\">Help ?</button></div>\n</header>\n"
 }
 
-/// Renders the verdicts and witnesses. Highlights stand in for the story of a run that has none.
-fn verdicts(run: &Run, options: &PageOptions, has_highlights: bool) -> String {
-    let mut out =
-        "<section id=\"verdicts\" aria-label=\"Verdicts\">\n<ul class=\"chips\">\n".to_owned();
+/// Renders the verdict on each property, and whether the scenario expects them.
+fn verdicts(run: &Run, options: &PageOptions) -> String {
+    let mut out = "<ul class=\"chips\" aria-label=\"Verdicts\">\n".to_owned();
     for result in &run.judgements {
         _ = writeln!(out, "{}", verdict_chip(result));
     }
@@ -160,21 +175,34 @@ fn verdicts(run: &Run, options: &PageOptions, has_highlights: bool) -> String {
     if !options.expected.is_empty() {
         _ = writeln!(out, "<p class=\"expected\">{}</p>", prose(&options.expected));
     }
-    out += "<div class=\"told\">\n";
-    for result in &run.judgements {
-        out += &witness_html(run, result);
-    }
-    out.extend(has_highlights.then(|| highlights_html(run)));
-    out += "</div>\n";
-    if !options.command.is_empty() {
-        _ = writeln!(
-            out,
-            "<p class=\"again\">Reproduce: <code id=\"command\">{}</code></p>",
-            escape(&options.command)
-        );
-    }
-    out += "</section>\n";
     out
+}
+
+/// States the violations that the story is not about.
+fn other_violations(run: &Run, story: &Story) -> String {
+    let mut out = String::new();
+    for result in run.judgements.iter().filter(|result| result.property != story.property) {
+        if let Verdict::Violated(witness) = &result.verdict {
+            _ = writeln!(
+                out,
+                "<p class=\"violation other\"><strong>✗ {}</strong> {}</p>",
+                escape(shown_name(result)),
+                prose(witness.sentence.lines().next().unwrap_or_default()),
+            );
+        }
+    }
+    out
+}
+
+/// Renders all verdicts of a failure with their evidence. It starts open if it has a traceback.
+fn folded_checks(run: &Run, options: &PageOptions) -> String {
+    let evidence: String = run.judgements.iter().map(|result| evidence_html(run, result)).collect();
+    format!(
+        "<details id=\"verdicts\"{}><summary>Checks and evidence</summary>\n{}\
+         <div class=\"told\">\n{evidence}</div></details>\n",
+        if run.has_panicked() { " open" } else { "" },
+        verdicts(run, options),
+    )
 }
 
 fn verdict_chip(result: &CheckResult) -> String {
@@ -193,20 +221,18 @@ fn verdict_chip(result: &CheckResult) -> String {
         "<li class=\"chip {verdict}\" title=\"{}\"><span aria-hidden=\"true\">{mark}</span> {} \
          <span class=\"word\">{}</span></li>",
         escape(note),
-        escape(result.property),
+        escape(shown_name(result)),
         verdict.replace('_', " "),
     )
 }
 
-/// Renders the witness of a violation, with a button for each cited event.
-fn witness_html(run: &Run, result: &CheckResult) -> String {
+/// Renders what follows the first line of a witness, and a button for each cited event.
+fn evidence_html(run: &Run, result: &CheckResult) -> String {
     let Verdict::Violated(witness) = &result.verdict else { return String::new() };
-    let (first_line, rest) = witness.sentence.split_once('\n').unwrap_or((&witness.sentence, ""));
-    let mut out = format!(
-        "<div class=\"evidence\"><p><strong>{}</strong> {}</p>\n",
-        escape(result.property),
-        prose(first_line)
-    );
+    let (_, rest) = witness.sentence.split_once('\n').unwrap_or_default();
+    let name = escape(shown_name(result));
+    let mut out =
+        format!("<div class=\"evidence\"><p>The evidence for <strong>{name}</strong></p>\n");
     if !rest.is_empty() {
         let lines: Vec<String> = rest.lines().map(escape).collect();
         _ = writeln!(out, "<pre>{}</pre>", lines.join("\n"));
@@ -233,7 +259,7 @@ fn highlights_html(run: &Run) -> String {
         return String::new();
     }
     let mut out =
-        "<details class=\"story\" open><summary>What happened</summary>\n<ul>\n".to_owned();
+        "<details class=\"story\"><summary>Faults and long waits</summary>\n<ul>\n".to_owned();
     for line in lines {
         let until =
             line.until.map_or_else(String::new, |at| format!(" … {}", at.as_seconds_text(3)));

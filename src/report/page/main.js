@@ -1,6 +1,7 @@
 // The page: what the reader does becomes a change of the view, and a change is shown everywhere.
 
 const live = byId("live");
+const explorer = byId("explorer");
 let hush = 0;
 
 function say(text) {
@@ -93,6 +94,7 @@ const keys = {
 
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || byId("help").open) return;
+  if (!explorer.open && event.key !== "?") return;
   if (event.target.matches("input:not([type=checkbox]):not([type=range]), select, textarea")) {
     if (event.key === "Escape") event.target.blur();
     return;
@@ -113,8 +115,9 @@ document.addEventListener("click", (event) => {
   if (!target) return;
   const i = indexOf(Number(target.dataset.event));
   if (!isTold(i)) return;
-  if (!target.closest(".steps, .drawing")) return change({ e: i });
-  // A step of the story or a row of the waterfall is far above the diagram, and the focus may hide its event.
+  if (explorer.contains(target)) return change({ e: i });
+  openExplorer();
+  // A step, a row of a picture or a cited event is far above the diagram, and the focus may hide its event.
   change(rowOf(i) < 0 ? { f: "", r: "1", only: "", hide: [], kinds: [], e: i } : { e: i });
   document.querySelector(".diagram").scrollIntoView({ block: "center" });
 });
@@ -179,13 +182,25 @@ function bindTheme() {
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => use(root.dataset.theme));
 }
 
+/** Unfolds the events, and draws them the first time. Until then the address has no view, so a reload keeps them folded. */
+function openExplorer() {
+  explorer.open = true;
+  if (diagram.scale) return;
+  Object.assign(view, readAddress());
+  if (view.e < 0 && !location.hash && citedPlaces.length) view.e = citedPlaces[0];
+  bindDiagram();
+  change({ ...view }, "first");
+}
+
 bindTheme();
 fillFilters();
-Object.assign(view, readAddress());
-if (view.e < 0 && !location.hash && citedPlaces.length) view.e = citedPlaces[0];
-bindDiagram();
-change({ ...view }, "first");
-window.addEventListener("hashchange", () => change(readAddress(), "address"));
+byId("lead-charts").append(...data.lead_charts.map((name) => chartFigure(data.charts.find((chart) => chart.name === name))));
+explorer.addEventListener("toggle", () => { if (explorer.open) openExplorer(); });
+window.addEventListener("hashchange", () => { openExplorer(); change(readAddress(), "address"); });
+if (location.hash) {
+  openExplorer();
+  explorer.scrollIntoView();
+}
 
 // For those who test what is drawn: where things stand, in the numbers of events.
 window.__sb = {
@@ -197,7 +212,7 @@ window.__sb = {
     labels: diagram.labels,
     columns: diagram.order.map((end) => ends[end].name),
   }),
-  bars: () => minimap.bars,
+  bars: () => minimap.bars, openExplorer,
   view, cone: (event) => [...coneOf(indexOf(event))], paint, overview: data.overview,
   found: () => search(view.q).places.map(numberOf),
   xOf: (name) => diagram.column[ends.findIndex((end) => end.name === name)] - diagram.scroller.scrollLeft,

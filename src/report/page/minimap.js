@@ -11,6 +11,7 @@ const minimap = { canvas: byId("minimap"), still: document.createElement("canvas
 function paintMinimap() {
   const { still: canvas } = minimap, ratio = window.devicePixelRatio || 1;
   minimap.canvas.style.height = Math.min(230, 12 + Math.max(9, Math.min(15, 220 / ends.length)) * ends.length) + "px";
+  nameLanes();
   const wide = minimap.canvas.clientWidth, high = minimap.canvas.clientHeight;
   canvas.width = minimap.canvas.width = Math.max(1, Math.round(wide * ratio));
   canvas.height = minimap.canvas.height = Math.max(1, Math.round(high * ratio));
@@ -44,10 +45,17 @@ function paintMinimap() {
   paintWindow();
 }
 
+/** Names the lanes beside the canvas, where no name covers a bar. More than 22 lanes are too thin for text. */
+function nameLanes() {
+  const order = [...ends.keys()].sort((one, other) => laneOf(one) - laneOf(other));
+  const names = order.map((end) => element("span", {}, clip(ends[end].name, 14)));
+  byId("lanes").replaceChildren(...(ends.length <= 22 ? names : []));
+}
+
 // The lane of an endpoint: clients come first, as in the diagram.
 const laneOf = (end) => isClient(end) ? end - NODES : end + ends.length - NODES;
 
-// What blocks for long: from when to when, about what, for how long; and whose lane it is.
+// What blocks for long: from when to when, about what, and for how long.
 function paintBars(pen, x, lane) {
   const say = (text, left, y, colour, ground) => {
     const room = pen.measureText(text).width;
@@ -76,9 +84,6 @@ function paintBars(pen, x, lane) {
     if (lane >= 10 && wide + 40 < room) say(text, from + room / 2 - wide / 2, middle, colours[isDown ? "danger" : "ink"], colours[fill]);
     minimap.bars.push({ node: ends[one.node].name, about: one.about, since: one.since, until: one.until, x0: from, x1: from + room, y: middle, text });
   }
-  pen.globalAlpha = 0.9;
-  ends.forEach((end, place) => { if (lane >= 10) say(clip(end.name, 14), 7, 6 + (laneOf(place) + 0.5) * lane, colours.faint, colours.ground); });
-  pen.globalAlpha = 1;
 }
 
 // The frame around what the diagram shows.

@@ -1,4 +1,4 @@
-//! The first screen of a failure's report: the violation, its story and its pictures.
+//! The first screen of a report: the violation, its story and its pictures, or one request of a pass.
 //!
 //! ```text
 //!   ✗ property  the violation
@@ -38,11 +38,21 @@ pub(super) fn section(
     format!(
         "<section id=\"opening\" aria-label=\"Story\">\n<p class=\"violation\"><strong>✗ {}</strong> {}</p>\n\
          <div class=\"explained\">{}{}</div>\n</section>\n",
-        escape(story.property),
+        escape(story.name),
         prose(&story.violation),
         steps_html(run, plan, story),
         pictures(run, plan, story, waterfall),
     )
+}
+
+/// Renders one request of a run without a violation, if it has any.
+pub(super) fn request_section(run: &Run, plan: &Plan) -> Option<String> {
+    let story = Story::of_request(run)?;
+    Some(format!(
+        "<section id=\"opening\">\n<h2>One request</h2>\n<div class=\"explained\">{}{}</div>\n</section>\n",
+        steps_html(run, plan, &story),
+        drawing(&sequence_drawings(run, &story)?.concat()),
+    ))
 }
 
 /// Renders the story of a violated property for a page without scripts.
@@ -74,7 +84,9 @@ fn steps_html(run: &Run, plan: &Plan, story: &Story) -> String {
     format!("<div><ol class=\"steps\">\n{steps}</ol>\n{setup}</div>\n")
 }
 
+/// The page states the violation above these pictures, so they leave it out.
 fn pictures(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfall>) -> String {
+    let story = &Story { name: "", violation: String::new(), ..story.clone() };
     let deadlock = Deadlock::of(run, &story.steps).filter(|deadlock| deadlock.is_told);
     let state = match (deadlock, waterfall) {
         (Some(deadlock), _) => Some(deadlock.inline()),

@@ -18,15 +18,28 @@ function typicalPause(shown) {
   return Math.max(1000, pauses[pauses.length >> 1] || 0);
 }
 
-// The lines below a cited event: its meaning for the violation, and its text if that is long.
+// The kinds of events that have no text of their own: a message is described where it arrives, and a record where it is written.
+const SILENT = new Set(["Send", "Reply", "Durable", "Synced"]);
+
+/**
+ * Returns the lines of text of an event: what a witness says about it, and in an annotated view what happened.
+ * @param {number} i
+ * @param {number} letters The length of a line.
+ * @returns {{text: string, isCitation: boolean}[]}
+ */
 function notesOf(i, letters) {
-  const citations = background.checks.flatMap(({ property, citations }) => citations.filter((one) => one.event === numberOf(i)).map((one) => `✗ ${property}: ${one.says}`));
+  const citations = background.checks.flatMap((check) => check.citations).filter((one) => one.event === numberOf(i));
+  const said = [...new Set(citations.map((one) => "✗ " + one.says))].slice(0, 3);
+  const isSaid = said.length > 0 && ["Invoke", "End"].includes(codeOf(i));
+  const isSilent = SILENT.has(codeOf(i)) || codeOf(i) === "Step" && !isOmittedStep(i);
+  const hasText = isAnnotated() && !isSaid && (E.cited[i] || !isSilent);
   const lines = (text, isCitation) => wrapped(text, letters).slice(0, 8).map((line) => ({ text: line, isCitation }));
-  return [...citations.slice(0, 3).flatMap((text) => lines(text, true)), ...lines(textOf(i).length > letters / 2 ? textOf(i) : "", false)];
+  return [...said.flatMap((text) => lines(text, true)), ...lines(hasText ? `${wayOf(i)} ${textOf(i)}` : "", false)];
 }
 
 // Where everything stands: `y` and `slot` per event (NaN when hidden), `rows` for instants.
-function scaleOf(shown, kind, zoom, room, letters) {
+// An event's text begins in its own row if it is `beside` the lifelines, and otherwise below that row.
+function scaleOf(shown, kind, zoom, room, { letters, beside }) {
   const y = new Float64Array(E.n).fill(NaN), slot = new Uint8Array(E.n);
   const rows = { at: [], y: [] }, silences = [], notes = [], pause = typicalPause(shown);
   const height = (room - TOP - BOTTOM) * zoom;
@@ -54,7 +67,12 @@ function scaleOf(shown, kind, zoom, room, letters) {
     who = isEverywhere(i) ? -1 : E.who[i];
     y[i] = low;
     slot[i] = used;
-    if (E.cited[i] && kind !== "time") for (const note of notesOf(i, letters)) notes.push({ ...note, event: i, y: low + 3 + NOTE * ++noted });
+    if (!isAnnotated() && (!E.cited[i] || kind === "time")) continue;
+    for (const note of notesOf(i, letters)) {
+      const isInRow = beside && notes.at(-1)?.row !== low;
+      if (!isInRow) noted++;
+      notes.push({ ...note, event: i, row: low, y: low + NOTE * noted + (beside ? 0 : 3) });
+    }
   }
   const bottom = kind === "time" ? TOP + height : low + noted * NOTE;
   return { kind, y, slot, rows, silences, notes, bottom, height: bottom + BOTTOM };

@@ -71,7 +71,7 @@ const citedNames = background.checks.flatMap((check) => check.citations.flatMap(
 const usualFocus = () => excerpt.size ? VIOLATION : "";
 const focusWords = () => view.f.split(",").map((word) => word.trim()).filter(Boolean);
 
-// Whether each event has its own row and its full text, which only a focused view has room for.
+// Whether each event has its own row and its whole text, which only a focused view has room for.
 const isAnnotated = () => view.f !== "" && view.s !== "time";
 
 // Which events are about one of these words, or are faults; steps stay with what they belong to.

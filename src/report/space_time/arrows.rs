@@ -8,14 +8,16 @@
 //! only reinforce the labels.
 
 use super::{
-    causes::send_of,
     labels::{LabelLayer, centred, width},
     layout::Layout,
     notes::Notes,
 };
-use crate::report::{
-    prelude::*,
-    svg::{PathKind, Point, point},
+use crate::{
+    causality::trace::send_of,
+    report::{
+        prelude::*,
+        svg::{PathKind, Point, point},
+    },
 };
 
 /// Draws the messages whose delivery or loss is displayed.

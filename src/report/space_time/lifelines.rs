@@ -5,15 +5,13 @@
 //! ```
 
 use super::{
-    causes::index_of,
     labels::{LabelLayer, centred},
     layout::{LANES_LEFT, Layout, NAME_HEIGHT},
     notes::Notes,
-    story::values,
 };
 use crate::{
-    base::payload_fields::FieldValue,
-    causality::spans::LifelineStatus,
+    base::payload_fields::{FieldValue, PayloadFields},
+    causality::{spans::LifelineStatus, trace::index_of},
     engine::events::operations::OpOutcome,
     report::{event_format::OperationFormatter, prelude::*, svg::point},
 };
@@ -21,7 +19,8 @@ use crate::{
 /// Returns the run's intervals, without doubts about transactions that no row mentions.
 pub(super) fn spans(run: &Run, layout: &Layout<'_>) -> RunSpans {
     let mut spans = RunSpans::of(run);
-    let mentioned: Set<_> = layout.rows.iter().flat_map(|row| values(run, row.entry)).collect();
+    let payloads = layout.rows.iter().filter_map(|row| run.details().fields(row.entry.event));
+    let mentioned: Set<_> = payloads.flat_map(PayloadFields::values).collect();
     spans.in_doubt.retain(|span| mentioned.contains(&FieldValue::Txn(span.subject.txn)));
     spans
 }

@@ -5,9 +5,8 @@
 //!   EventFormatter ──▶ p3: fsyncs Prepared(t15, …)      wrapped; one line if the text is a repeat
 //! ```
 
-use super::causes::index_of;
 use crate::{
-    base::ids::Topic,
+    causality::trace::index_of,
     checkers::{Citation, Finding, FindingKind, Witness},
     engine::{
         events::named::NamedEvent,
@@ -46,11 +45,9 @@ pub(super) struct Notes<'a> {
     /// The first violated property and its witness.
     pub(super) violation: Option<(&'static str, &'a Witness)>,
     /// The finding of that property.
-    pub(super) finding: &'a Finding,
+    finding: &'a Finding,
     /// The event on whose row each citation appears: of an fsync, the one at the cited time.
     cited_rows: Vec<EventId>,
-    /// The correlation key of each message that has one, by its send.
-    pub(super) topics: Table<EventId, Topic>,
     /// The fault rule that hit a message, by its send.
     struck: Table<EventId, u16>,
 }
@@ -61,7 +58,6 @@ impl<'a> Notes<'a> {
             Verdict::Violated(witness) => Some((result.property, witness)),
             _ => None,
         });
-        let mut topics = Table::new();
         let mut struck = Table::new();
         let mut rule = None;
         let mut follows_send = false;
@@ -76,20 +72,16 @@ impl<'a> Notes<'a> {
                 {
                     rule = Some(fault.rule);
                 }
-                RandomDecision::Message(send, key, _) => {
+                RandomDecision::Message(send, ..) => {
                     if let Some(rule) = rule.take() {
                         struck.insert(*send, rule);
-                    }
-                    if key.topic != Topic::NONE {
-                        topics.insert(*send, key.topic);
                     }
                 }
                 _ => {}
             }
         }
         let finding = run.finding(violation.map_or("", |(property, _)| property));
-        let mut notes =
-            Self { run, formatter, violation, finding, cited_rows: Vec::new(), topics, struck };
+        let mut notes = Self { run, formatter, violation, finding, cited_rows: Vec::new(), struck };
         for cited in notes.citations() {
             let done = index_of(run, cited.event).and_then(|index| notes.completion_of(index));
             let done = done.map(|index| &run.entries[index]).filter(|done| done.at == cited.at);
@@ -114,7 +106,7 @@ impl<'a> Notes<'a> {
     }
 
     /// Returns the fault rule that hit the message that `entry` delivers or loses.
-    pub(super) fn struck_by(&self, entry: &TraceEntry) -> Option<u16> {
+    fn struck_by(&self, entry: &TraceEntry) -> Option<u16> {
         self.struck.get(&entry.cause).copied()
     }
 
@@ -125,7 +117,7 @@ impl<'a> Notes<'a> {
 
     /// Returns whether the violation may come after all cited events. A lone citation on a node is
     /// usually the start of something that was late or never finished.
-    pub(super) fn is_open(&self) -> bool {
+    fn is_open(&self) -> bool {
         let last = self.cited_rows.iter().max().and_then(|event| index_of(self.run, *event));
         last.is_some_and(|index| self.run.entries[index].kind != TraceKind::End)
             && (self.cited_rows.len() == 1 || self.is_unfinished())

@@ -43,12 +43,14 @@ fn the_focus_is_drawn_even_without_room_and_every_arrival_has_its_send() {
     let run = TestScenario::busy().run(7);
     let formatter = EventFormatter::of(&run);
     let notes = Notes::of(&run, &formatter);
+    let story = Story::of(&run);
     for (index, entry) in run.entries.iter().enumerate().step_by(17) {
         for rows_max in [0, 30] {
             let options = SpaceTimeOptions { rows_max, focus: Some(entry.event) };
-            let selected = excerpt::select(&notes, options);
+            let selected = excerpt::select(&notes, story.as_ref(), options);
             assert!(selected.contains(&index), "{entry:?}");
-            let mut sends = selected.iter().filter_map(|index| causes::send_of(&run, *index));
+            let mut sends =
+                selected.iter().filter_map(|index| crate::causality::trace::send_of(&run, *index));
             assert!(sends.all(|send| selected.contains(&send)), "{entry:?}");
         }
     }

@@ -4,12 +4,12 @@
 //!   a client's call · a citation · an omitted step · a node's remark ──▶ Step
 //! ```
 
-use super::step::{ArrowStyle, Shape};
+use super::step::{ArrowStyle, Mark, Shape};
 use crate::{
     base::ids::{OpId, TxnId},
     causality::{
         faults::{Faults, node_at},
-        protocol::reply_to,
+        trace::{end_of, reply_to},
     },
     checkers::Citation,
     engine::{
@@ -81,7 +81,8 @@ impl<'a> Wording<'a> {
                 Some(_) => ArrowStyle::Response.between(server, client),
                 None => Shape::Note(client),
             };
-            shape.mark(at, &self.operations.format_outcome(call, outcome))
+            let mark = shape.mark(at, &self.operations.format_outcome(call, outcome));
+            Mark { event: end_of(run, call).map(|end| end.event), ..mark }
         });
         let outcome = ending.as_ref().map_or("got no response".to_owned(), |ending| {
             format!("{} at {}", ending.label, ending.at.as_seconds_text(3))

@@ -72,7 +72,7 @@ impl Story {
 
     /// Returns the property and the witness's sentence, wrapped.
     pub(crate) fn violation_lines(&self) -> Vec<String> {
-        let text = format!("{}: {}", self.property, self.violation);
+        let text = format!("{}: {}", self.name, self.violation);
         let mut lines = wrap_clipped(&text, WIDTH - HEADING_WIDTH);
         if VIOLATION_LINES_MAX < lines.len() {
             lines.truncate(VIOLATION_LINES_MAX);

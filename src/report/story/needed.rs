@@ -1,4 +1,5 @@
-//! Completes a story with the faults and requests of its script, or those that `why` kept.
+//! Completes a story with the faults and requests of its script, those that `why` kept, or the faults
+//! of a run that has few.
 //!
 //! ```text
 //!   shrink, why ──▶ what the failure needs ──minus the selected steps──▶ further steps
@@ -24,6 +25,27 @@ use crate::{
 
 /// The number of further faults of one kind, or of further requests, that each get a step.
 const SEPARATE_MAX: usize = 8;
+/// A run with no more faults than these usually has them from its scenario, whose author expects
+/// each to matter. Their lines still leave the story on one screen.
+const FEW: usize = 3;
+
+/// Returns the faults that are not told, if the run has few. If only a lossy network makes them
+/// many, it returns the faults of nodes and links.
+pub(super) fn few_faults(wording: &Wording<'_>, told: &[Candidate]) -> Vec<Candidate> {
+    let count = wording.faults.all.iter().filter(|fault| !fault.is_consequence()).count();
+    if count <= FEW {
+        return faults(wording, told, &[]);
+    }
+
+    let injections: u64 = wording.run.rules.iter().map(|rule| rule.counts.fired).sum();
+    let lasting: Vec<Vertex> = wording.faults.lasting().map(|(vertex, _)| vertex).collect();
+    if FEW < lasting.len().max(injections as usize) {
+        return Vec::new();
+    }
+    let mut untold = faults(wording, told, &[]);
+    untold.retain(|it| it.vertices.iter().any(|vertex| lasting.contains(vertex)));
+    untold
+}
 
 /// Returns the faults that are not told, apart from those of the rules with these indexes.
 pub(super) fn faults(

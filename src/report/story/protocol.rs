@@ -216,7 +216,7 @@ impl<'a> ProtocolSlice<'a> {
         let shape = ArrowStyle::Message.between(receipt.peer, receipt.who);
         let content = self.content(receipt);
         let sent_at = turns.send(receipt).unwrap_or(receipt).at;
-        if self.graph.is_repeated(receipt) {
+        let mark = if self.graph.is_repeated(receipt) {
             shape.mark(receipt.at, &format!("{content} again"))
         } else if turns.is_late(receipt) {
             shape.mark(receipt.at, &format!("{content}, sent at {}", sent_at.as_seconds_text(3)))
@@ -224,7 +224,8 @@ impl<'a> ProtocolSlice<'a> {
             let crash = self.graph.faults.crash_before(NodeId(receipt.who.0), receipt.event);
             let was_down = crash.is_some_and(|(_, crash)| sent_at < crash.until);
             shape.mark(if was_down { receipt.at } else { sent_at }, &content)
-        }
+        };
+        Mark { event: Some(receipt.event), ..mark }
     }
 
     fn message(&self, path: &Path, receipt: &TraceEntry) -> Option<Candidate> {

@@ -6,7 +6,10 @@
 //!
 //! The further a step is from the witness, the shorter the story must be to have room for it.
 
-use super::{and_list, step::Mark};
+use super::{
+    and_list,
+    step::{Halves, Mark},
+};
 use crate::{
     base::order::Order as _,
     causality::{
@@ -128,8 +131,7 @@ impl Candidate {
 /// Orders steps by time. Those of one event keep their order.
 pub(super) fn in_order(candidates: Vec<Candidate>) -> Vec<Candidate> {
     let mut numbered: Vec<_> = candidates.into_iter().enumerate().collect();
-    numbered
-        .order_by_key(|(index, it)| (it.step.at, it.step.event.is_none(), it.step.event, *index));
+    numbered.order_by_key(|(index, it)| (it.step.position(), *index));
     numbered.into_iter().map(|(_, candidate)| candidate).collect()
 }
 
@@ -161,6 +163,7 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
             continue;
         };
         first.step.until = step.until.or(Some(step.at));
+        first.step.halves = None;
         if step.is_lasting_fault() {
             first.step.ending.clone_from(&step.ending);
         }
@@ -171,8 +174,14 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
     folded
 }
 
-/// Returns the nearest steps that fit, in the order of time.
-pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> Vec<Candidate> {
+pub(super) struct Selected {
+    /// The nearest steps that fit, in the order of time.
+    pub(super) told: Vec<Candidate>,
+    /// The events of the others, apart from faults, the nearest first.
+    pub(super) untold: Vec<EventId>,
+}
+
+pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> Selected {
     let candidates = fold(candidates);
     let last_cited = candidates.iter().rfind(|it| it.step.kind == StepKind::Evidence);
     let violated_at = last_cited.map_or(Time::MAX, |cited| cited.step.at);
@@ -191,6 +200,7 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> 
     });
 
     let mut chosen = Set::new();
+    let mut untold = Vec::new();
     let mut length = 0;
     for index in ranked.into_iter().take(CANDIDATES_MAX) {
         chosen.insert(index);
@@ -207,11 +217,12 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> 
             || MESSAGE_FAULTS_MAX < faults().count() - lasting
         {
             chosen.remove(&index);
+            untold.extend(step.event.filter(|_| step.kind != StepKind::Fault));
         } else {
             length = lines.len();
         }
     }
-    chosen.iter().map(|index| candidates[*index].clone()).collect()
+    Selected { told: chosen.iter().map(|index| candidates[*index].clone()).collect(), untold }
 }
 
 /// Groups ordered steps into lines. A step joins an earlier line only across steps of other nodes.
@@ -245,6 +256,23 @@ fn are_alike(run: &Run, earlier: &Candidate, later: &Candidate) -> bool {
         && lanes().all(|(one, other)| role(one) == role(other))
 }
 
+/// Gives a response a step of its own if another step comes between its request and it, so that no
+/// result is told before what may have caused it. A response takes no room from other steps.
+fn separate_responses(candidates: &[Candidate]) -> Vec<Candidate> {
+    let mut separated = Vec::new();
+    for (index, candidate) in candidates.iter().enumerate() {
+        match (candidate.step.halves.as_deref(), candidates.get(index + 1)) {
+            (Some(Halves { request, response }), Some(next))
+                if next.step.position() < response.position() =>
+            {
+                separated.extend([request, response].map(|it| Candidate::new(None, it.clone())));
+            }
+            _ => separated.push(candidate.clone()),
+        }
+    }
+    in_order(separated)
+}
+
 /// Returns one step for each line of these ordered steps.
 pub(super) fn merge(run: &Run, candidates: &[Candidate]) -> Vec<Step> {
     let merged = |line: Vec<&Candidate>| {
@@ -266,5 +294,5 @@ pub(super) fn merge(run: &Run, candidates: &[Candidate]) -> Vec<Step> {
         }
         step
     };
-    lines(run, candidates.iter()).into_iter().map(merged).collect()
+    lines(run, separate_responses(candidates).iter()).into_iter().map(merged).collect()
 }

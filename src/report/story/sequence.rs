@@ -107,7 +107,7 @@ impl<'a> Sequence<'a> {
     }
 
     fn title(&self) -> String {
-        match self.story.property {
+        match self.story.name {
             "" => "The steps in sequence".to_owned(),
             property => format!("{property} violated: the steps in sequence"),
         }
@@ -129,7 +129,7 @@ impl<'a> Sequence<'a> {
         let mut csv = "step,time_ns,from,to,what\n".to_owned();
         for row in &self.rows {
             let number = row.badge.map(|badge| badge.number.to_string()).unwrap_or_default();
-            for Mark { at, shape, label } in &row.marks {
+            for Mark { at, shape, label, .. } in &row.marks {
                 let name = |end| shape.lanes().get(end).map(|it| self.run.catalog.endpoint(*it));
                 let [from, to] = [0_usize, 1].map(|end| name(end).unwrap_or_default());
                 let nanos = at.as_nanos();
@@ -146,13 +146,7 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
     let mut endings = Vec::<Row<'_>>::new();
 
     for (number, step) in (1..).zip(&story.steps) {
-        // The ending of an action stays with it, unless it lasted.
-        let is_due = |ending: &mut Row<'_>| {
-            ending.at() <= step.at
-                || ending.ends_outage_during(step)
-                || ending.step.until.is_none() && step.kind == StepKind::Action
-        };
-        rows.extend(endings.extract_if(.., is_due));
+        rows.extend(endings.extract_if(.., |it| it.at() <= step.at || it.ends_outage_during(step)));
 
         for input in &step.inputs {
             if drawn.iter().any(|mark| (mark.at, mark.shape) == (input.at, input.shape)) {

@@ -7,7 +7,8 @@
 //!
 //! The steps show what happened, and the setup why the design allowed it.
 //!
-//! Limits: a sentence states a setting that permits the violation, and no rerun confirms it.
+//! Limits: a sentence states a setting that permits the violation, and no rerun confirms it. Only
+//! the advice on a database's choices is left out if the violation also occurs without them.
 
 use crate::{
     base::{order::Order as _, symbol::Symbol},
@@ -22,7 +23,7 @@ use crate::{
     },
     engine::{
         api::protocol::StepInfo,
-        observe::work::{ActionEffect, Input, RequeueCause},
+        observe::work::{ActionEffect, Input, RequeueCause, ServerChoice},
     },
     report::{prelude::*, text::sanitize},
 };
@@ -56,16 +57,20 @@ pub(super) fn of(run: &Run, property: &str, slice: &Slice, system: &Circumstance
         sentences.extend(omitted().filter(|it| is_in_slice(it.0)).map(|(_, step)| safeguard(step)));
         sentences.extend(run.finding(property).setup.iter().cloned());
     }
-    sentences.extend(system.choices.iter().cloned());
+    if !run.details().violated_without_choices.contains(&property) {
+        sentences.extend(system.choices.iter().cloned());
+    }
     sentences.extend(system.caveats(run));
     sentences.iter().take(SENTENCES_MAX).map(|sentence| sanitize(sentence)).collect()
 }
 
-/// Describes an omitted step by the first sentence of its documentation.
+/// Describes an omitted step by the first sentence of its documentation, or else by its name.
 pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
     let doc = step.doc.split_whitespace().collect::<Vec<_>>().join(" ");
-    let sentence = doc.split_inclusive(". ").next().unwrap_or(step.name);
-    format!("This run omits the safeguard \"{}\"", sentence.trim_end())
+    match doc.split_inclusive(". ").next() {
+        Some(sentence) => format!("This run omits the safeguard \"{}\"", sentence.trim_end()),
+        None => format!("This run omits the step {}.", step.name),
+    }
 }
 
 impl Circumstances {
@@ -185,14 +190,21 @@ fn unprotected_read(graph: &SystemGraph<'_>) -> Option<&'static str> {
 /// Describes the seed's choices for the actions of a slice: the nearest one of each kind.
 fn choices(graph: &SystemGraph<'_>, slice: &Slice) -> Vec<String> {
     let activity = graph.activity;
+    let mut places = Vec::new();
+    for path in &slice.edges {
+        if let Vertex::Action(place) = path.edge.to {
+            places.push(place);
+        }
+    }
+    let has_failure = places.iter().any(|place| activity.action(*place).has_failed());
+
     let mut remedies = Set::new();
     let mut sentences = Vec::new();
-    for path in &slice.edges {
-        let Vertex::Action(place) = path.edge.to else { continue };
-        for (choice, remedy) in &activity.action(place).choices {
-            if remedies.insert(*remedy) {
+    for place in places {
+        for ServerChoice { text, remedy, avoids_abort } in &activity.action(place).choices {
+            if (has_failure || !avoids_abort) && remedies.insert(*remedy) {
                 let actor = activity.actor(&activity.executions[place.execution]);
-                sentences.push(format!("For {actor}, {choice}; {remedy}."));
+                sentences.push(format!("For {actor}, {text}; {remedy}."));
             }
         }
     }

@@ -32,6 +32,14 @@ pub(crate) struct Step {
     /// A response or a restart, which may come after further steps.
     pub(super) ending: Option<Mark>,
     pub(super) part: Option<ActionPart>,
+    /// The same as two steps, if a step between its request and its response may explain the result.
+    pub(super) halves: Option<Box<Halves>>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Halves {
+    pub(super) request: Step,
+    pub(super) response: Step,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +65,8 @@ pub(super) struct Mark {
     pub(super) shape: Shape,
     /// It omits the nodes, which the lanes name.
     pub(super) label: String,
+    /// The last event that it stands for, such as the arrival of its message.
+    pub(super) event: Option<EventId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +100,7 @@ impl ArrowStyle {
 
 impl Shape {
     pub(super) fn mark(self, at: Time, label: &str) -> Mark {
-        Mark { at, shape: self, label: sanitize(label) }
+        Mark { at, shape: self, label: sanitize(label), event: None }
     }
 
     /// Returns the lane of the actor, and then that of a receiver.
@@ -117,6 +127,7 @@ impl Step {
             inputs: Vec::new(),
             ending: None,
             part: None,
+            halves: None,
         }
     }
 
@@ -126,8 +137,20 @@ impl Step {
         Self::new(Some(node), &text, Shape::Note(node.into()).mark(at, predicate))
     }
 
-    pub(super) fn in_event(self, event: EventId) -> Self {
+    pub(super) fn in_event(mut self, event: EventId) -> Self {
+        self.marks[0].event.get_or_insert(event);
         Self { event: Some(event), ..self }
+    }
+
+    /// Returns the events of the trace that it tells or draws.
+    pub(in crate::report) fn events(&self) -> impl Iterator<Item = EventId> {
+        let marks = self.marks.iter().chain(&self.inputs).chain(&self.ending);
+        self.event.into_iter().chain(marks.filter_map(|mark| mark.event))
+    }
+
+    /// Returns its place in a story. A step without an event follows the others of its time.
+    pub(super) const fn position(&self) -> (Time, bool, Option<EventId>) {
+        (self.at, self.event.is_none(), self.event)
     }
 
     pub(super) fn of_kind(self, kind: StepKind) -> Self {
@@ -138,10 +161,13 @@ impl Step {
     pub(super) fn append(&mut self, suffix: &str) {
         self.text += suffix;
         self.marks.iter_mut().for_each(|mark| mark.label += suffix);
+        if let Some(halves) = &mut self.halves {
+            halves.request.append(suffix);
+        }
     }
 
     /// Returns whether it is a fault of a node or a link, and not of one message.
-    pub(super) fn is_lasting_fault(&self) -> bool {
+    pub(in crate::report) fn is_lasting_fault(&self) -> bool {
         self.kind == StepKind::Fault && !matches!(self.marks[0].shape, Shape::Arrow { .. })
     }
 }

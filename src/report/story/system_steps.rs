@@ -17,23 +17,19 @@ use crate::{
         faults::node_at,
         graph::Place,
         system::{
-            activity::{Activity, Event, Field, kind_of, role_of, value_of},
-            executions::{Execution, Performed, REQUEST},
-            versions::Version,
+            activity::{Activity, Event, Field, kind_of, value_of},
+            executions::{Execution, REQUEST},
         },
     },
     engine::observe::work::{ActionEffect, Input, Work, WorkNote},
     report::{prelude::*, text::format_duration},
     vocabulary::sentences::describe_event,
 };
-use std::collections::BTreeSet;
 
 /// The number of an event's fields that a step shows, besides its request and its changed columns.
 const FIELDS_SHOWN_MAX: usize = 3;
-/// A row with more columns is abridged.
-const COLUMNS_SHOWN_MAX: usize = 5;
 /// A step shows a longer value, such as a timestamp, only if the event has no other.
-const VALUE_CHARS_MAX: usize = 24;
+pub(super) const VALUE_CHARS_MAX: usize = 24;
 
 impl Event {
     /// Appends some fields and the request to a text: the key and the changed columns of an update,
@@ -97,7 +93,7 @@ impl Event {
 }
 
 /// Names an execution on its node: `deposit #11`, with the number of its client request.
-fn title(execution: &Execution<'_>) -> String {
+pub(super) fn title(execution: &Execution<'_>) -> String {
     let handler = execution.handler();
     match execution.origin() {
         (Some(request), _) => format!("{handler} #{}", request.0),
@@ -124,28 +120,6 @@ impl Activity<'_> {
     fn sender_of(&self, note: &WorkNote) -> Option<NodeId> {
         let receipt = self.run.entry(note.event).filter(|it| it.kind == TraceKind::Deliver)?;
         node_at(self.run, receipt.peer).filter(|sender| *sender != note.node)
-    }
-
-    /// Returns the step of an action's request, with its result unless that is empty.
-    fn exchange(&self, place: Place, note: &WorkNote, request: &str, result: &str) -> Step {
-        let execution = &self.executions[place.execution];
-        let performed = self.action(place);
-        let separator = if result.is_empty() { "" } else { " → " };
-        let mut step = self.step(execution, note, &format!("{request}{separator}{result}"));
-        let Some(target) = performed.action.target else { return step };
-
-        let answer = performed.answer.and_then(|(note, _)| Some((note.at, self.sender_of(note)?)));
-        let answer = answer.filter(|it| role_of(self.run, it.1) == role_of(self.run, target));
-        let arrow = ArrowStyle::Message.between(execution.node, answer.map_or(target, |it| it.1));
-        match answer.filter(|_| !result.is_empty() && performed.retries.is_empty()) {
-            Some((at, server)) => {
-                step.marks = vec![arrow.mark(note.at, &format!("{}: {request}", title(execution)))];
-                step.ending =
-                    Some(ArrowStyle::Response.between(server, execution.node).mark(at, result));
-            }
-            None => step.marks[0].shape = arrow,
-        }
-        step
     }
 
     /// Returns the start and the end of an execution, and the steps of its wanted actions.
@@ -240,19 +214,11 @@ impl Activity<'_> {
         sends.filter(|(start, _)| position <= *start).min().map(|(_, text)| text)
     }
 
-    pub(super) fn is_call_of_provider(&self, place: Place) -> bool {
-        let action = self.action(place).action;
-        !action.writes.is_empty()
-            && action.target.and_then(|node| kind_of(self.run, node))
-                == Some(ComponentKind::External)
-    }
-
-    /// Returns the retries of an action, its wait for a lock, and its result.
+    /// Returns the attempts of an action, and its wait for a lock.
     pub(super) fn action_steps(&self, place: Place) -> Vec<Step> {
         let execution = &self.executions[place.execution];
         let performed = self.action(place);
         let action = performed.action;
-        let mut steps = Vec::new();
         let lasting = |note: &WorkNote, text: &dyn Fn(String) -> String| {
             let time = self.time_since(note.at, place);
             Step {
@@ -263,12 +229,7 @@ impl Activity<'_> {
         if action.kind == ActionEffect::Compute {
             return vec![lasting(performed.start, &|time| format!("computed for {time}"))];
         }
-        let is_unprotected = self.is_call_of_provider(place) && !action.has_idempotency_key;
-        let manner = if is_unprotected { " with no idempotency key" } else { "" };
-        for (note, reason) in &performed.retries {
-            let result = format!("{reason}, so it retried{manner}");
-            steps.push(self.exchange(place, note, &action.text, &result));
-        }
+        let mut steps = self.attempt_steps(place);
         if let Some((note, holder)) = performed.blocked {
             let holder = self.actor(&self.executions[holder]);
             let mut awaited = match note.work {
@@ -283,74 +244,8 @@ impl Activity<'_> {
             let wait = lasting(note, &|time| format!("waited {time} for {awaited}"));
             steps.push(Step { part: Some(ActionPart::Wait(place)), ..wait });
         }
-        steps.extend(self.outcome_step(place, manner));
         steps.extend(self.expiry_step(place));
         steps
-    }
-
-    /// Returns the result of an action. A repeated execution also says in what `manner` it called.
-    fn outcome_step(&self, place: Place, manner: &str) -> Option<Step> {
-        let performed = self.action(place);
-        let action = performed.action;
-        let part = Some(ActionPart::Outcome(place));
-        let Some((note, answer)) = performed.answer else {
-            return Some(Step {
-                part,
-                ..self.exchange(place, performed.start, &action.text, "no response")
-            });
-        };
-        let values = performed.values_read().or_else(|| self.changing_values(performed));
-        let values = values.unwrap_or_else(|| answer.text.clone());
-        // The retries of a call that succeeded in the end have named it already.
-        if !performed.retries.is_empty() && values.is_empty() {
-            return None;
-        }
-
-        // A commit or a wait counts when it ends, so that no stale read follows it. A pause delays
-        // what follows its start.
-        let is_early = match self.pause_within(place) {
-            _ if performed.has_failed() => false,
-            Some(since) => performed.start.at < since,
-            // A statement precedes its own commit.
-            None if performed.position.is_some() => action.kind != ActionEffect::Commit,
-            None => action.kind != ActionEffect::Commit && performed.blocked.is_none(),
-        };
-        let manner = if self.previous_delivery(place.execution).is_some() { manner } else { "" };
-        let request = format!("{}{manner}", action.text);
-        let note = if is_early { performed.start } else { note };
-        let mut step = Step { part, ..self.exchange(place, note, &request, &values) };
-
-        if let Some(time) = self.stall(place) {
-            step.append(&format!(", which took {}", format_duration(time)));
-        }
-        if performed.is_undone && performed.is_write() && !performed.has_failed() {
-            step.append(", which a rollback to a savepoint undid");
-        } else if self.is_rolled_back(place) {
-            step.append(", which was later rolled back");
-        }
-        Some(step)
-    }
-
-    /// Abridges a wide row to its first column, and those that are updated or that a violated rule reads.
-    fn changing_values(&self, read: &Performed<'_>) -> Option<String> {
-        let (row, rows) = read.returned.filter(|(row, _)| COLUMNS_SHOWN_MAX < row.iter().len())?;
-        let events = read.action.tables.iter().filter_map(|table| self.stores.get(table)).flatten();
-        let updates = events.map(|event| self.version(*event)).filter(|it| !it.before.is_empty());
-        let changed: BTreeSet<Symbol> = updates.flat_map(Version::changed).collect();
-        let named = self.run.judgements.iter().flat_map(|it| &self.run.finding(it.property).names);
-        let named: BTreeSet<Symbol> = named.copied().collect();
-        let shown =
-            row.iter().enumerate().map(|(index, (name, value))| (index, name, value.to_string()));
-        let shown = shown.filter(|(index, name, value)| {
-            *index == 0
-                || named.contains(name)
-                || changed.contains(name) && value.len() <= VALUE_CHARS_MAX
-        });
-        let values: Vec<_> = shown.map(|(_, name, value)| format!("{name} {value}")).collect();
-        Some(match rows? {
-            1 => format!("{}, …", values.join(", ")),
-            rows => format!("{rows} rows, first {}, …", values.join(", ")),
-        })
     }
 
     pub(super) fn is_short_wait(&self, place: Place, step: &Step) -> bool {

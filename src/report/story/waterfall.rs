@@ -75,10 +75,13 @@ impl Mark {
 }
 
 impl Step {
-    /// Returns whether this is `told`, or a fold of its repetitions that begins with it.
+    /// Returns whether this tells the same part of an action as `told`, or is `told`, or is a fold of
+    /// its repetitions that begins with it.
     fn is(&self, told: &Self) -> bool {
-        (self.at, self.event, self.part) == (told.at, told.event, told.part)
-            && self.text.starts_with(told.text.as_str())
+        if self.part.is_some() || told.part.is_some() {
+            return self.part == told.part;
+        }
+        (self.at, self.event) == (told.at, told.event) && self.text.starts_with(told.text.as_str())
     }
 }
 

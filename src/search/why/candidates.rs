@@ -18,6 +18,7 @@ use super::{
     Change,
     CounterfactualKind::{Restored, Setting},
     FailingRun, Override,
+    change::is_tuning,
     relevance::Relevance,
     repairs::repairs,
 };
@@ -172,7 +173,10 @@ fn restored_steps(omitted: &[String]) -> Vec<Change> {
 
 fn declared(Alternative { settings, called }: &Alternative) -> Change {
     let sets = settings.iter().map(|(path, value)| (format!("protocol.{path}"), (*value).into()));
-    Change::of(Setting, format!("with {called}"), sets.collect())
+    Change {
+        is_tuning: settings.iter().all(|(path, value)| is_tuning(path, value)),
+        ..Change::of(Setting, format!("with {called}"), sets.collect())
+    }
 }
 
 /// A value within the current settings.
@@ -285,7 +289,8 @@ impl Walk<'_> {
                 (Ok(old @ 1..), Ok(new @ 1..)) if self.failing.is_system() => new.div_ceil(old),
                 _ => 1,
             };
-            self.changes.push(Change { series, caveat, duration, growth, ..change });
+            let is_tuning = is_tuning(&place.path, &value);
+            self.changes.push(Change { series, caveat, is_tuning, duration, growth, ..change });
         }
     }
 

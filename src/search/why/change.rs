@@ -3,7 +3,13 @@
 //! Two changes combine by appending their overrides, unless one would disturb the paths of the other.
 
 use super::{CounterfactualKind, Override};
-use crate::base::time::Duration;
+use crate::{
+    base::time::Duration,
+    search::{
+        fingerprint::{Fingerprint, PANIC},
+        scale::Scale,
+    },
+};
 
 /// One change to the scenario.
 #[derive(Clone, Debug)]
@@ -17,6 +23,9 @@ pub(crate) struct Change {
     pub(super) caveat: Option<Caveat>,
     /// Whether it consists of standard repairs of a system.
     pub(super) is_repair: bool,
+    /// Whether it consists only of durations and attempts. It then wins a race against the clock,
+    /// which slower work or a longer outage can lose again.
+    pub(super) is_tuning: bool,
     /// The duration that it gives to a setting.
     pub(super) duration: Option<Duration>,
     /// The factor by which it raises a count of a system, rounded up; otherwise 1.
@@ -56,6 +65,7 @@ impl Change {
             series: None,
             caveat: None,
             is_repair: false,
+            is_tuning: false,
             duration: None,
             growth: 1,
         }
@@ -64,6 +74,16 @@ impl Change {
     /// Whether it disables a mechanism, such as failover. For a system, that is the last resort.
     pub(super) fn switches_off(&self) -> bool {
         matches!(&self.sets[..], [(_, value)] if value == "None" || value == "Never")
+    }
+
+    pub(super) fn restores_step(&self) -> bool {
+        self.kind == CounterfactualKind::Restored
+    }
+
+    /// Whether another failure that appears with it may be its fault. A restored step is part of the
+    /// protocol's design, so it only uncovers what the settings or another omitted step permit.
+    pub(super) fn may_cause(&self, failure: &Fingerprint) -> bool {
+        !self.restores_step() || failure.property == PANIC
     }
 
     /// Combines two changes. Returns `None` if they edit the same part, or if one only postpones work.
@@ -91,9 +111,16 @@ impl Change {
             series: self.series.clone().or_else(|| other.series.clone()),
             caveat,
             is_repair: self.is_repair && other.is_repair,
+            is_tuning: self.sets_timing() && other.sets_timing(),
             duration: self.duration.max(other.duration),
             growth: self.growth.max(other.growth),
         })
+    }
+
+    /// A choice with a duration, such as a group commit with its window, is a design. But if it
+    /// needs a second duration to pass, the two only order two timers.
+    const fn sets_timing(&self) -> bool {
+        self.is_tuning || self.duration.is_some()
     }
 
     /// Returns the paths that it edits. An edit of an action may renumber the others of its handler,
@@ -106,7 +133,42 @@ impl Change {
     }
 }
 
+/// Whether a setting's new value is only a duration, or says how often and when to try again.
+/// Giving up retries is a design: no delay brings a second attempt back.
+pub(super) fn is_tuning(path: &str, value: &str) -> bool {
+    let is_duration = matches!(Scale::parse(value.trim_matches('"')), Some((Scale::Duration, _)));
+    let is_attempts = |part: &str| matches!(part, "retry" | "attempts" | "attempts_max");
+    let ends_retries = value == "Never" || value == "None" || value == "1";
+    is_duration || path.split(['.', '[']).any(is_attempts) && !ends_retries
+}
+
 /// Whether the path `inner` is `outer` or lies within it.
 fn contains(outer: &str, inner: &str) -> bool {
     inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_and_further_attempts_are_tuning() {
+        assert!(is_tuning("protocol.page_pause", "\"10ms\""));
+        assert!(is_tuning("clients.retry", "Immediate"));
+        assert!(is_tuning("protocol.services.web.calls.attempts_max", "4"));
+        assert!(!is_tuning("protocol.services.web.calls.attempts_max", "1"));
+        assert!(!is_tuning("protocol.front.retry", "Never"));
+        assert!(!is_tuning("protocol.anti_entropy", "Every(\"1s\")"));
+        assert!(!is_tuning("protocol.w", "3"));
+    }
+
+    #[test]
+    fn a_pair_is_tuning_only_if_both_changes_set_a_time() {
+        let setting = |path| Change::new(CounterfactualKind::Setting, String::new(), path, "");
+        let pause = Change { is_tuning: true, ..setting("protocol.pause") };
+        let window =
+            Change { duration: Some(Duration::from_millis(10)), ..setting("protocol.ack") };
+        let is_tuning = |other: &Change| pause.and(other).expect("the paths differ").is_tuning;
+        assert!(is_tuning(&window) && !is_tuning(&setting("protocol.lock")));
+    }
 }

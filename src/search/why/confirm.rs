@@ -8,6 +8,8 @@
 //!                            ├─ a system behaves differently ───────────▶ rejected
 //!                            ├─ varied faults or stalled steps fail ────▶ makes it rarer
 //!                            ├─ more load or later repeats fail ────────▶ a limit
+//!                            ├─ slower work or disks fail ──────────────▶ a limit
+//!                            ├─ it is only durations and attempts ──────▶ a limit
 //!                            └─ otherwise ──────────────────────────────▶ a fix
 //! ```
 //!
@@ -66,6 +68,8 @@ pub(crate) struct FixValidation {
     pub(crate) chaos_failure: Option<Evidence>,
     /// The number of passing runs with at least ten times the load.
     pub(crate) load_runs: u64,
+    /// Whether it is a limit only because it depends on how long work or an outage takes.
+    is_limit_of_time: bool,
 }
 
 impl FixValidation {
@@ -81,7 +85,13 @@ impl FixValidation {
             chaos_runs: 0,
             chaos_failure: None,
             load_runs: 0,
+            is_limit_of_time: false,
         }
+    }
+
+    /// Whether the change has passed its sweep, varied faults, more load and later repeats.
+    pub(super) fn holds_under_load(&self) -> bool {
+        self.status == FixStatus::Fixes || self.is_limit_of_time
     }
 }
 
@@ -89,7 +99,8 @@ impl FixValidation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FixStatus {
     Fixes,
-    /// It passes the scenario's own workload, but not more load or later repeats.
+    /// It passes the scenario's own workload, but not more load, later repeats or slower work; or it
+    /// consists only of durations and attempts.
     Limit,
     Unconfirmed,
     /// It passes the scenario's own faults, but not their variations.
@@ -115,7 +126,7 @@ pub(super) struct Confirmer {
     unchanged: Totals,
     /// Whether the unchanged scenario keeps failing when its faults are moved, once that is known.
     fails_when_moved: Option<bool>,
-    /// The series of each confirmed fix.
+    /// The series of each change that holds under load.
     fixes: Vec<Option<String>>,
     /// The handlers in the slice of a system's failure.
     handlers: Vec<Symbol>,
@@ -186,7 +197,9 @@ impl Confirmer {
                         candidate.observation.evidence(seed, &[]),
                     )
                 });
-            self.fixes.extend((confirmation.status == FixStatus::Fixes).then_some(series));
+            if confirmation.holds_under_load() {
+                self.fixes.push(series);
+            }
             candidate.confirmation = Some(confirmation);
         }
     }
@@ -201,7 +214,7 @@ impl Confirmer {
         let failing = experimenter.failing;
         let change = &candidate.change;
         let plan = failing.plan_with(&change.sets)?;
-        let totals = match sweep_changed(experimenter, &plan, &self.unchanged)? {
+        let totals = match sweep_changed(experimenter, (change, &plan), &self.unchanged)? {
             ControlFlow::Continue(totals) => totals,
             ControlFlow::Break(objection) => return Some(objection),
         };
@@ -242,13 +255,17 @@ impl Confirmer {
     ) -> Option<Exemptions> {
         let failing = experimenter.failing;
         if !failing.is_system() {
-            return Some(Exemptions::default());
+            return Some(Exemptions {
+                restores_step: change.restores_step(),
+                ..Exemptions::default()
+            });
         }
         self.observe_unchanged(experimenter)?;
         Some(Exemptions {
             is_about_symptoms: events::cited_names(&failing)
                 .any(|name| self.is_symptom(&failing, name)),
             is_compared_per_handler: change.is_repair && self.serial.as_ref()?.is_complete,
+            restores_step: change.restores_step(),
         })
     }
 
@@ -256,7 +273,7 @@ impl Confirmer {
     fn try_to_refute(
         &mut self,
         experimenter: &mut Experimenter<'_>,
-        changed @ (_, plan): (&Change, &Plan),
+        changed @ (change, plan): (&Change, &Plan),
         fix: &mut FixValidation,
     ) {
         // A schedule has neither faults, free timing nor a load to vary.
@@ -284,6 +301,13 @@ impl Confirmer {
             "the swept seeds pass, but its other tests were not finished"
                 .clone_into(&mut fix.reason);
         }
+        if fix.status == FixStatus::Fixes && !is_scheduled {
+            self.try_slower_work(experimenter, changed, fix);
+        }
+        if fix.status == FixStatus::Fixes && change.is_tuning {
+            (fix.status, fix.is_limit_of_time) = (FixStatus::Limit, true);
+            fix.add_remark("it only sets durations or attempts, which a longer delay may defeat");
+        }
         // Chaos only ranks the fixes, so it may end with the budget.
         if fix.status == FixStatus::Fixes && !is_scheduled {
             experimenter.allow_percent(SEARCH_SHARE);
@@ -299,7 +323,8 @@ fn object_in_this_seed(
     Experiment { change, observation: observed, .. }: &Experiment,
 ) -> Option<FixValidation> {
     let original = &experimenter.original;
-    let broken = observed.failures.iter().find(|failure| !original.violates(&failure.property));
+    let mut harms = observed.failures.iter().filter(|failure| change.may_cause(failure));
+    let broken = harms.find(|failure| !original.violates(&failure.property));
     let unfired = observed.unfired.iter().find(|rule| !original.unfired.contains(rule));
     let (status, reason) = match (broken, unfired) {
         (Some(broken), _) => (FixStatus::Rejected, format!("it violates {}", broken.property)),
@@ -363,7 +388,7 @@ fn next_size(size: u64, totals: &Totals, budget: u64, cost_per_seed: u64) -> Opt
 /// `None` if the budget or an interrupt ends the sweep.
 fn sweep_changed(
     experimenter: &mut Experimenter<'_>,
-    plan: &Plan,
+    (change, plan): (&Change, &Plan),
     baseline: &Totals,
 ) -> Option<ControlFlow<FixValidation, Totals>> {
     let property = &experimenter.failing.target.property;
@@ -372,7 +397,7 @@ fn sweep_changed(
     let events_max = event_limit(baseline.events_max);
     experimenter.sweep(plan, 1..=baseline.seeds, events_max, &mut |seed, seen| {
         totals.add(&seen, property);
-        objection = object_in_other_seed(seed, &seen, property, baseline);
+        objection = object_in_other_seed(change, seed, &seen, property, baseline);
         if objection.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     match objection {
@@ -382,12 +407,14 @@ fn sweep_changed(
 }
 
 fn object_in_other_seed(
+    change: &Change,
     seed: Seed,
     observed: &Observation,
     property: &str,
     baseline: &Totals,
 ) -> Option<FixValidation> {
-    let broken = observed.failures.iter().find(|one| baseline.violating(&one.property) == 0);
+    let mut harms = observed.failures.iter().filter(|failure| change.may_cause(failure));
+    let broken = harms.find(|failure| baseline.violating(&failure.property) == 0);
     let (status, reason) = if observed.is_cut_off {
         (FixStatus::Unconfirmed, format!("seed {seed} runs much longer than before"))
     } else if observed.violates(property) {

@@ -292,7 +292,7 @@ fn retried_transaction(action: Action<'_>) -> Option<Change> {
     let retried = format!("Try(attempts: 3, do: [{}], rethrow: true)", action.source());
     let description =
         format!("up to three attempts of the transaction in {}", action.handler().name);
-    Some(repair(description, vec![action.replace(retried)]))
+    Some(Change { is_tuning: true, ..repair(description, vec![action.replace(retried)]) })
 }
 
 fn limited_retries(action: Action<'_>) -> Option<Change> {

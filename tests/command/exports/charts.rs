@@ -341,7 +341,7 @@ fn the_lock_chart_shows_locks_from_prepare_to_decision_and_their_conflicts() {
         by_time[..drawn].iter().map(|(_, (node, key))| format!("{node} key {key}")).collect();
     let left = RenderedChart::left_margin(names.iter().map(String::as_str));
     let rects = locks.shapes("rect", PURPLE);
-    let width = run.end.quiet_at.as_nanos().div_ceil(60);
+    let width = locks.axis_end.div_ceil(60);
     let (_, hottest) = by_time[0];
     for row in locks
         .rows

@@ -15,9 +15,21 @@ fn assert_story(output: &str, steps: &[&str], absent: &[&str]) {
     }
 }
 
-fn run(name: &str) -> String {
+fn scenario(name: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/command/story/scenarios");
-    run_scenario_text(1, name, &fs::read_to_string(folder.join(format!("{name}.ron"))).unwrap())
+    fs::read_to_string(folder.join(format!("{name}.ron"))).unwrap()
+}
+
+fn run(name: &str) -> String {
+    run_scenario_text(1, name, &scenario(name))
+}
+
+/// Adds four faults to a system's scenario, with which its story no longer tells every fault.
+fn with_many_faults(text: &str) -> String {
+    let jump = |nth| {
+        format!(r#"(id: "jump{nth}", when: At("{nth}ms"), do: JumpClock(node: Any, by: "+1us")), "#)
+    };
+    text.replace("faults: [", &format!("faults: [{}", [1, 2, 3, 4].map(jump).concat()))
 }
 
 #[test]
@@ -88,7 +100,8 @@ fn whatever_removed_or_withheld_a_value_is_told() {
 #[test]
 fn a_stuck_job_has_the_last_write_of_its_row_and_the_crash_of_its_worker() {
     let steps = ["SET state = 'doing' WHERE id = 1", "worker1 crashed", "SET state = 'done'"];
-    assert_story(&run("stuck_job"), &steps, &["web1 crashed", "id = 2"]);
+    let output = run_scenario_text(1, "stuck_job", &with_many_faults(&scenario("stuck_job")));
+    assert_story(&output, &steps, &["web1 crashed", "id = 2"]);
 }
 
 #[test]
@@ -104,7 +117,7 @@ fn a_statement_that_commits_after_its_timeout_has_its_commit() {
 
 #[test]
 fn a_cache_fill_that_lands_after_its_timeout_is_told_with_its_read() {
-    let steps = ["→ price 0", "sent its result to mc → timed out", "invalidated", "mc.filled"];
+    let steps = ["→ price 0", "sent its result to mc", "→ timed out", "invalidated", "mc.filled"];
     assert_story(&run("late_fill"), &steps, &[]);
 }
 
@@ -122,8 +135,64 @@ fn a_stale_read_under_a_lease_has_the_lease_and_the_drift() {
 }
 
 #[test]
-fn a_lost_update_omits_the_jump_of_a_clock_that_no_handler_reads() {
-    let jump = r#"[(id:"jump",when:At("1ms"),do:JumpClock(node:Node("bank1"),by:"+1s"))]"#;
-    let output = call(0, &format!("run system/lost_deposit --set faults={jump}"));
-    assert_story(&output, &["ran SELECT", "ran SELECT"], &["clock"]);
+fn a_clock_that_no_handler_reads_is_told_only_among_at_most_three_faults() {
+    let jump = |nth| {
+        format!(r#"(id:"j{nth}",when:At("{nth}ms"),do:JumpClock(node:Node("bank1"),by:"+1s"))"#)
+    };
+    for (count, told) in [(3, 3), (4, 0)] {
+        let jumps = (1..=count).map(jump).collect::<Vec<_>>().join(",");
+        let story = story_of(&call(0, &format!("run system/lost_deposit --set faults=[{jumps}]")));
+        assert_eq!(story.matches("clock jumped").count(), told, "{story}");
+    }
+}
+
+#[test]
+fn a_response_follows_the_steps_between_its_request_and_it() {
+    let steps = [
+        "0.303s web1 (join #1) called people.add 0.305s ✖ people1 crashed",
+        "0.603s web1 (join #1) received no response from people → timed out",
+        "1.002s web1 (show #2) called people.find 1.004s people1 (find #2) ran SELECT",
+        "1.010s web1 (show #2) received the response of people1 → rows 1, n 0",
+    ];
+    assert_story(&run("swallowed_timeout"), &steps, &[]);
+}
+
+#[test]
+fn a_statement_that_a_pause_held_back_comes_after_the_pause_and_before_its_commit() {
+    let steps =
+        ["was paused", "cents 130 (was 120)", "1.725s shop1 (raise #1) ran UPDATE", "(was 130)"];
+    assert_story(&run("paused_editor"), &steps, &[]);
+}
+
+#[test]
+fn a_reset_connection_is_told_with_the_crash_that_closed_it() {
+    let text = with_many_faults(&scenario("reset_connection"));
+    let output = run_scenario_text(1, "reset_connection", &text);
+    assert_story(&output, &["db1 crashed", "→ the connection was reset"], &["→ timed out"]);
+}
+
+#[test]
+fn a_count_leads_to_a_row_that_it_counted() {
+    let steps = ["VALUES (3, 'busy')", "app1 crashed", "#3) never ran UPDATE", "→ ahead 1"];
+    assert_story(&run("blocking_row"), &steps, &["#21"]);
+}
+
+#[test]
+fn a_write_of_the_subject_that_matched_no_row_is_told() {
+    let steps =
+        ["SET state = 'sold' WHERE seat = 1 AND state = 'held' → 0 rows", "finished web.buy"];
+    assert_story(&run("ignored_update"), &steps, &["seat = 2"]);
+}
+
+#[test]
+fn a_deleted_key_that_returns_has_the_expiry_of_its_tombstones() {
+    let steps = ["deleted key 1", "r3 dropped the tombstone of key 1", "r1 dropped the", "again"];
+    assert_story(&run("expired_tombstone"), &steps, &[]);
+}
+
+#[test]
+fn setup_omits_a_choice_of_the_server_if_the_run_also_fails_without_it() {
+    run("late_reminder");
+    let output = call(1, "run ../story_late_reminder.ron --seed 3");
+    assert_story(&output, &["13 rows, first id 5", "carried out mail.send"], &["setup"]);
 }

@@ -205,7 +205,7 @@ fn a_write_that_replaces_the_value_of_a_later_request_brings_that_write() {
 }
 
 #[test]
-fn a_disk_fault_of_a_service_is_left_out_and_the_crash_that_loses_its_job_is_told() {
+fn a_run_with_two_faults_tells_both_and_the_job_that_its_crash_loses() {
     let handlers = r#"(on: Request("go"), do: [Enqueue(queue: "jobs", job: "Work")]),
         (on: Job("jobs", "Work"), do: [Compute(Fixed("300ms")), Emit("worked")])"#;
     let rest = requests(&[(500, "go")])
@@ -217,6 +217,7 @@ fn a_disk_fault_of_a_service_is_left_out_and_the_crash_that_loses_its_job_is_tol
         "disk",
         &system(COUNTER, r#"queues: {"jobs": (preset: Sidekiq)},"#, handlers, &rest),
         &[
+            "✖ app1's disk began to acknowledge syncs without persisting the data",
             "app1 (go #1) published Work to jobs",
             "jobs1 stored jobs.Work (id 1, request 1)",
             "app1 (Work #1) received the job (id 1) and acknowledged it at once",

@@ -94,7 +94,7 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
         let is_fix = verdict.starts_with(&format!("fixed in all {seeds} seeds"))
             && counts["properties"][property]["exercised"] != 0;
         return counts["properties"][property]["violated"] == 0
-            && (is_fix || matches!(verdict, "unconfirmed" | "rejected"));
+            && (is_fix || matches!(verdict, "a limit" | "unconfirmed" | "rejected"));
     }
     let checks = result["checks"].as_array().unwrap();
     let verdict_on = |name: &str| {

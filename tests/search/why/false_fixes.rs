@@ -183,7 +183,7 @@ fn a_queue_is_repaired_by_extending_its_timeout_before_raising_it() {
     assert_verdict(
         &result,
         "visibility_timeout = 1s",
-        "fixes",
+        "limit",
         "holds while the handler takes less than 1s",
     );
 }

@@ -148,6 +148,8 @@ fn a_repair_that_overload_defeats_is_offered_with_its_limit() {
 fn a_fix_may_abort_the_only_execution_of_a_handler_if_a_fault_hits_it() {
     let result = json("splitbrain why system/idle_transaction@1");
     assert!(recommended_repair(&result).contains("session_timeout"), "{result}");
+    // A duration is at most a limit, and still the repair.
+    assert!(result["repair"]["limit"].is_string(), "{result}");
 }
 
 #[test]
@@ -183,4 +185,24 @@ fn a_duplicate_insert_that_race_saves_gets_a_unique_index_and_handles_the_confli
 fn a_timeout_that_outlasts_the_run_does_not_fix_a_deadlock() {
     let result = why(&model("nested_call"));
     assert_verdict(&result, "timeout = 20s", "rejected", "postpones the failure");
+}
+
+#[test]
+#[ignore = "slow"]
+fn further_attempts_that_slower_work_defeats_are_a_limit() {
+    let result = json(&format!("splitbrain why {MODELS}/held_room.ron@2 --budget 1500"));
+    assert_verdict(&result, "clients.retry = Immediate", "limit", "fails with work and disks");
+    assert_eq!(with_status(&result, "fixes").count(), 0, "{result}");
+
+    let limit = with_status(&result, "limit").next().unwrap();
+    let evidence = shell(limit["fix"]["command"].as_str().unwrap());
+    assert_eq!(evidence.status.code(), Some(1), "{limit}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_omitted_step_is_the_repair_although_the_preset_then_violates_another_property() {
+    let result = json(&format!("splitbrain why {MODELS}/early_pages.ron@1 --budget 1500"));
+    assert_verdict(&result, "the step LogBeforePage", "fixes", "uncovers a violation of recovery.");
+    assert_eq!(recommended_repair(&result), "with the step LogBeforePage");
 }

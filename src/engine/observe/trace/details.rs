@@ -74,6 +74,8 @@ pub(crate) struct RunDetails {
     pub(crate) leading: Option<&'static str>,
     /// Whether a script leaves nothing to chance, as that of a shrunk run does.
     pub(crate) is_scripted: bool,
+    /// The properties that a rerun without the random choices of its databases also violates.
+    pub(crate) violated_without_choices: Vec<&'static str>,
 }
 
 impl RunDetails {

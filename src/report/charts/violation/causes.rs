@@ -10,7 +10,7 @@ use super::{
     scene::{EVENT, Group, Item, Scene},
 };
 use crate::{
-    causality::protocol::reply_to,
+    causality::trace::reply_to,
     report::{picture::Colour, prelude::*},
 };
 

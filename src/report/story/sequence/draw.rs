@@ -114,7 +114,7 @@ impl Sequence<'_> {
     }
 
     fn draw_violation(&self, canvas: &mut Canvas<'_>) {
-        let text = match (self.story.property, self.story.violation.as_str()) {
+        let text = match (self.story.name, self.story.violation.as_str()) {
             ("", _) => return,
             (property, "") => format!("✗ {property} violated"),
             (property, sentence) => format!("✗ {property} violated: {sentence}"),
@@ -201,7 +201,7 @@ impl Canvas<'_> {
         if let Some(badge) = row.badge {
             badge.draw(&mut self.svg, point(MARGIN + BADGE_RADIUS, middle), row.colour);
         }
-        let is_timed = row.badge.is_some() || row.step.until == Some(first.at);
+        let is_timed = row.badge.is_some() || row.step.ending.as_ref() == Some(first);
         if has_time && is_timed {
             let time = row.at().as_seconds_text(3).to_string();
             self.svg.text("footnote before", point(self.left - GAP, middle + 4.0), &time);

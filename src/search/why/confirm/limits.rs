@@ -1,8 +1,9 @@
-//! Tells a fix from a limit: a change that holds only up to some load, or some delay of a repeat.
+//! Tells a fix from a limit: a change that holds only up to some load, delay or speed.
 //!
 //! ```text
 //!   10 times the load ──fails──▶ 5 times ──fails──▶ 2 times ──holds──▶ a limit: up to 2 times
 //!   repeats 10s apart ──fails──▶ 5s ── … ──▶ 500ms ──holds──▶ a limit: up to 500ms
+//!   work and disks 10 times as slow ──fails──▶ 5 times ──holds──▶ a limit: up to 5 times
 //! ```
 //!
 //! The first level is relative to what the change adds. Four times the workers meet forty times the
@@ -12,8 +13,8 @@
 
 use super::{
     super::{
-        Change, Evidence, Experimenter, Override, experimenter::event_limit, variations::Variation,
-        workloads::WrittenWorkload,
+        Change, Evidence, Experimenter, Override, experimenter::event_limit, slowdown::slower,
+        variations::Variation, workloads::WrittenWorkload,
     },
     Confirmer, FixStatus, FixValidation,
 };
@@ -27,13 +28,15 @@ const GAP_MIN: Duration = Duration::from_millis(1);
 /// The most seeds of one level.
 const SEEDS_MAX: u64 = 20;
 
-/// A way to make a workload harder.
+/// A way to make a scenario harder.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stress {
     /// Its level is a factor.
     Load,
     /// Its level is the time between a request and its repeat, in nanoseconds.
     Gap,
+    /// Its level is the factor by which work and disks are slower.
+    Slowdown,
 }
 
 impl Stress {
@@ -42,14 +45,26 @@ impl Stress {
             Self::Load if level == 1 => "the scenario's load".to_owned(),
             Self::Load => format!("{level} times the load"),
             Self::Gap => format!("{} between repeats", Duration::from_nanos(level)),
+            Self::Slowdown if level == 1 => "the scenario's speed".to_owned(),
+            Self::Slowdown => format!("work and disks {level} times as slow"),
         }
     }
 
-    /// Returns the percentage of the budget for the runs of one level.
+    /// Returns the word before the highest level that holds.
+    fn bound(self) -> &'static str {
+        if self == Self::Slowdown { "with" } else { "up to" }
+    }
+
+    /// Whether its level multiplies something, so that level 1 is the scenario itself.
+    fn is_factor(self) -> bool {
+        self != Self::Gap
+    }
+
+    /// Returns the percentage of the budget for the runs of one level. Runs under load cost most.
     fn share(self) -> u64 {
         match self {
             Self::Load => 10,
-            Self::Gap => 2,
+            Self::Gap | Self::Slowdown => 2,
         }
     }
 }
@@ -67,7 +82,8 @@ enum LevelResult {
 struct StressTest<'a> {
     stress: Stress,
     change: &'a Change,
-    workload: &'a WrittenWorkload<'a>,
+    /// The scenario with the change.
+    plan: &'a Plan,
     /// The events of the longest run of the unchanged scenario.
     events: u64,
 }
@@ -114,16 +130,15 @@ impl Confirmer {
         fix: &mut FixValidation,
     ) {
         assert_eq!(fix.status, FixStatus::Fixes, "only a fix can turn out to be a limit");
-        let workload = &WrittenWorkload::of(plan);
         let mut levels = Vec::new();
-        if change.duration.is_some() || workload.has_repeats() {
+        if change.duration.is_some() || WrittenWorkload::of(plan).has_repeats() {
             let window = change.duration.unwrap_or(WINDOW_MIN).max(WINDOW_MIN);
             levels.push((Stress::Gap, window.as_nanos().saturating_mul(FACTOR)));
         }
         levels.push((Stress::Load, change.growth * FACTOR));
 
         for (stress, level) in levels {
-            let test = StressTest { stress, change, workload, events: self.unchanged.events_max };
+            let test = StressTest { stress, change, plan, events: self.unchanged.events_max };
             if test.overrides(level).is_empty() {
                 continue;
             }
@@ -144,13 +159,41 @@ impl Confirmer {
             fix.add_remark(&format!("no verdict with {}", stress.describe(level)));
         }
     }
+
+    /// Turns a fix into a limit if it fails with slower work and disks. Those make any design miss a
+    /// deadline, so a rule that has one is not tested.
+    pub(super) fn try_slower_work(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        (change, plan): (&Change, &Plan),
+        fix: &mut FixValidation,
+    ) {
+        let failing = experimenter.failing;
+        if failing.captured.run.finding(&failing.target.property).deadline.is_some() {
+            return;
+        }
+        let stress = Stress::Slowdown;
+        let test = StressTest { stress, change, plan, events: self.unchanged.events_max };
+        match test.run(experimenter, FACTOR) {
+            LevelResult::Holds(_) => {}
+            LevelResult::Undecided => {
+                fix.add_remark(&format!("no verdict with {}", stress.describe(FACTOR)));
+            }
+            LevelResult::Fails(evidence) => {
+                let limit = test.find_limit(experimenter, FACTOR, Some((FACTOR, evidence)));
+                let limit = limit.expect("the first level has failed");
+                *fix = FixValidation { is_limit_of_time: true, load_runs: fix.load_runs, ..limit };
+            }
+        }
+    }
 }
 
 impl StressTest<'_> {
     fn overrides(&self, level: u64) -> Vec<Override> {
         match self.stress {
-            Stress::Load => self.workload.with_load(level),
-            Stress::Gap => self.workload.with_gap(Duration::from_nanos(level)),
+            Stress::Load => WrittenWorkload::of(self.plan).with_load(level),
+            Stress::Gap => WrittenWorkload::of(self.plan).with_gap(Duration::from_nanos(level)),
+            Stress::Slowdown => slower(self.plan, level),
         }
     }
 
@@ -158,7 +201,7 @@ impl StressTest<'_> {
         let property = &experimenter.failing.target.property;
         let sets = self.overrides(level);
         let runs: Vec<_> = (1..=SEEDS_MAX).map(|seed| Variation::new(Seed(seed), &sets)).collect();
-        let growth = if self.stress == Stress::Load { level } else { 1 };
+        let growth = if self.stress.is_factor() { level } else { 1 };
         let events_max = event_limit(self.events * growth).min(experimenter.remaining_events());
         let share = experimenter.percent_of_budget(self.stress.share());
         let mut cost_left = share.min(experimenter.remaining() / 2);
@@ -198,9 +241,9 @@ impl StressTest<'_> {
         mut level: u64,
         mut failure: Option<(u64, Evidence)>,
     ) -> Option<FixValidation> {
-        let level_min = if self.stress == Stress::Load { 2 } else { GAP_MIN.as_nanos() };
-        // The change has already passed the scenario's own load.
-        let mut holding = (self.stress == Stress::Load).then_some(1);
+        let level_min = if self.stress.is_factor() { 2 } else { GAP_MIN.as_nanos() };
+        // The change has already passed the scenario's own load and speed.
+        let mut holding = self.stress.is_factor().then_some(1);
         while level > level_min {
             level = level_below(level);
             match self.run(experimenter, level) {
@@ -216,7 +259,11 @@ impl StressTest<'_> {
         let (failing, evidence) = failure?;
         let fails = format!("fails with {}", self.stress.describe(failing));
         let reason = match holding {
-            Some(level) => format!("it holds up to {}, and {fails}", self.stress.describe(level)),
+            Some(level) => format!(
+                "it holds {} {}, and {fails}",
+                self.stress.bound(),
+                self.stress.describe(level)
+            ),
             None => format!("it {fails}"),
         };
         Some(FixValidation::new(FixStatus::Limit, reason, evidence))

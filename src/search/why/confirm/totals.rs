@@ -25,6 +25,9 @@ pub(super) struct Exemptions {
     /// The serial runs and the counts per handler decide whether the change keeps the work. The
     /// totals cannot, since most successes of a race may be wrong.
     pub(super) is_compared_per_handler: bool,
+    /// The change restores an omitted step, so it is to blame for no other violation, and for no lack
+    /// of occasions.
+    pub(super) restores_step: bool,
 }
 
 /// The number of seeds in which `sweep` requires each property to be exercised.
@@ -118,6 +121,12 @@ impl Totals {
     }
 }
 
+/// Whether more seeds fail than other timing explains. That can double a count, or add a few seeds to
+/// a small one.
+const fn has_risen(before: u64, after: u64) -> bool {
+    after > 2 * before + 2
+}
+
 /// Decides whether a change under which no seed violates `property` may be a real fix.
 pub(super) fn compare(
     changed: &Totals,
@@ -132,11 +141,12 @@ pub(super) fn compare(
     let is_exercised = changed.unexercised.get(property).is_none_or(|idle| *idle < seeds);
     // A `Never` rule has one occasion in a run that keeps it, and one per violation otherwise.
     let is_checked_per_run = changed.occasions == seeds;
-    let Exemptions { is_about_symptoms, is_compared_per_handler } = exemptions;
-    let may_check_less = is_checked_per_run || is_about_symptoms || is_compared_per_handler;
+    let Exemptions { is_about_symptoms, is_compared_per_handler, restores_step } = exemptions;
+    let may_check_less =
+        is_checked_per_run || is_about_symptoms || is_compared_per_handler || restores_step;
     let less_work = format!("{} % fewer operations succeed", 100_u64.saturating_sub(completed));
-    let mut violations = changed.violations.iter();
-    let worse = violations.find(|(other, count)| **count > 2 * baseline.violating(other) + 2);
+    let mut violations = changed.violations.iter().filter(|_| !restores_step);
+    let worse = violations.find(|(other, count)| has_risen(baseline.violating(other), **count));
     let mut needs_budget = false;
     let (status, reason) = if let Some((other, count)) = worse {
         let before = baseline.violating(other);
@@ -152,10 +162,21 @@ pub(super) fn compare(
         let reason = format!("{seeds} seeds pass, but too few of them fail without the change");
         (FixStatus::Unconfirmed, reason)
     } else {
-        let others: Vec<&str> = changed.violations.keys().map(String::as_str).collect();
-        let others = (!others.is_empty()).then(|| format!("still violates {}", others.join(", ")));
-        let side_effect = (completed < 90).then(|| format!("as a side effect, {less_work}"));
-        let costs: Vec<String> = side_effect.into_iter().chain(others).collect();
+        let mut costs = Vec::new();
+        if completed < 90 {
+            costs.push(format!("as a side effect, {less_work}"));
+        }
+        let (known, uncovered): (Vec<&str>, Vec<&str>) = changed
+            .violations
+            .keys()
+            .map(String::as_str)
+            .partition(|it| 0 < baseline.violating(it));
+        if !known.is_empty() {
+            costs.push(format!("still violates {}", known.join(", ")));
+        }
+        if !uncovered.is_empty() {
+            costs.push(format!("uncovers a violation of {}", uncovered.join(", ")));
+        }
         (FixStatus::Fixes, costs.join("; "))
     };
     let result = changed.result(required);

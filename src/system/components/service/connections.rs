@@ -419,14 +419,14 @@ impl Service {
 
     /// Drops a session, and fails the statement that its handler waits for.
     fn lose(&mut self, id: u64, ctx: &mut Ctx<'_>) {
-        let timeout = self.model(ctx).statement_timeout;
-        let session = self.connections.remove(id, timeout, ctx);
+        let session = self.connections.remove(id, self.model(ctx).statement_timeout, ctx);
         ctx.cancel_timer(Timer::ResendStatement(id));
-        if let Some(reason) = session.failure() {
-            self.fail_statement(id, session.statement.task, reason, ctx);
-        } else {
+        let Some(reason) = session.failure() else {
             self.answer_socket(id, None, ctx);
-        }
+            return;
+        };
+        ctx.note(|| Work::Reset { call: id });
+        self.fail_statement(id, session.statement.task, reason, ctx);
     }
 
     fn fail_statement(&mut self, session: u64, task: u64, reason: Reason, ctx: &mut Ctx<'_>) {

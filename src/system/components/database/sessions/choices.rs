@@ -10,7 +10,7 @@
 
 use super::SessionId;
 use crate::{
-    engine::observe::work::Work,
+    engine::observe::work::{RANDOM_CHOICES, ServerChoice, Work},
     sql::{Choice, Chooser},
     system::{
         components::{Ctx, model},
@@ -58,7 +58,7 @@ impl Choices {
 
     fn draw(&mut self, choice: Choice, bound: u64, topic: Topic, ctx: &mut Ctx<'_>) -> u64 {
         if self.varies.is_none() {
-            let varies = ctx.choose("random choices", Topic::NONE, 2);
+            let varies = ctx.choose(RANDOM_CHOICES, Topic::NONE, 2);
             (self.varies, self.digest) = (Some(varies == 1), varies);
         }
         let answer = match choice {
@@ -80,7 +80,12 @@ impl Choices {
     /// Notes the latest choices as those of a session's current statement.
     pub(super) fn note(&mut self, call: SessionId, ctx: &mut Ctx<'_>) {
         while let Some(choice) = self.made.pop() {
-            ctx.note(|| Work::Chose { call, choice: choice.to_string(), remedy: choice.remedy() });
+            let remedy = choice.remedy();
+            let avoids_abort = choice != Choice::RowOrder;
+            ctx.note(|| Work::Chose {
+                call,
+                choice: ServerChoice { text: choice.to_string(), remedy, avoids_abort },
+            });
         }
     }
 }
