@@ -38,6 +38,7 @@ mod schema;
 mod script;
 mod selection;
 pub(crate) mod server;
+mod shape;
 mod statement;
 mod store;
 mod strings;
@@ -63,6 +64,7 @@ pub(crate) use self::{
     schema::*,
     script::has_rows,
     selection::written_selection,
+    shape::{shape_of, tries_lock},
     statement::*,
     texts::*,
     value::*,

@@ -31,6 +31,8 @@ crate::settings! {
         /// The places at which executions wait until all other work has ended or is blocked. They
         /// then continue at the same moment.
         pub(crate) holds: Vec<Point> = Vec::new(),
+        /// A further hold, for which the last actor of `together` waits. It tests a retry.
+        pub(crate) late_hold: Option<Point> = None,
         /// The place at which an execution's process crashes.
         pub(crate) crash: Option<Point> = None,
         /// The operation of a provider that refuses every call.
@@ -41,6 +43,13 @@ crate::settings! {
         pub(crate) tail: Duration = Duration::ZERO,
         /// Starts later, and `together` with higher values in all sequences, which changes generated values.
         pub(crate) shifted: bool = false,
+        /// The time by which all wall clocks are ahead at the start.
+        pub(crate) clock_ahead: Duration = Duration::ZERO,
+        /// Moves the wall clocks to the time of a delayed job once nothing runs or is held.
+        pub(crate) skips_delays: bool = false,
+        /// With `skips_delays`, the most delayed jobs that start before each of the last actors of
+        /// `together`. `[0]` keeps them until the last one has run.
+        pub(crate) delayed_jobs: Vec<u32> = Vec::new(),
     }
 
     /// A request or a tick in a schedule.
@@ -71,14 +80,19 @@ crate::settings! {
         /// The tables, columns and effects that are not compared, such as `"audit_log"`,
         /// `"orders.position"` or `"mailer.send"`, and the handlers whose reads are not.
         pub(crate) ignore: Vec<String> = Vec::new(),
-        /// The errors that are intended, by their SQLSTATE or reason, and the combinations of
-        /// answers, such as `"shop.buy.refused + shop.buy.refused"`.
+        /// The errors that are intended, by their SQLSTATE or reason; the combinations of answers,
+        /// such as `"shop.buy.refused + shop.buy.refused"`; the answers with which a program turns a
+        /// request away, such as `"shop.buy=400"`; and the entries that warnings print.
         pub(crate) allow: Vec<String> = Vec::new(),
+        /// The handlers whose requests and ticks are never repeated, so that none meets its own copy.
+        pub(crate) once: Vec<Symbol> = Vec::new(),
         /// The consequence of a crash that leaves a request half done.
         pub(crate) crashes: CrashFindings = CrashFindings::Warn,
         /// A request handler that examines the result. Its first request in the workload does not
         /// race, but follows each schedule, and must succeed.
         pub(crate) check: Option<Symbol> = None,
+        /// The time that has passed since the rows were written, as during a test's fixtures.
+        pub(crate) elapsed: Duration = Duration::ZERO,
     }
 
     /// The consequence of a violation in a schedule with a crash.
@@ -107,6 +121,38 @@ pub(crate) const ITEM: &str = "race.item";
 pub(crate) const STORED: &str = "race.stored";
 /// An entry with this field is no copy of other data, so its absence is a difference too.
 pub(crate) const ORIGINAL: &str = "race.original";
+/// An entry with this field was stored whole where its key was missing, as a copy is.
+pub(crate) const FILLED: &str = "race.filled";
+/// An entry with this field reports that a key of the start is gone.
+pub(crate) const REMOVED: &str = "race.removed";
+/// An entry with this field has the value of the start again.
+pub(crate) const UNCHANGED: &str = "race.unchanged";
+/// An emitted event with this field is a call that is counted but not compared. It holds its line.
+pub(crate) const COUNTED: &str = "race.counted";
+/// An emitted event with this field reports that a program has read a column from an object which is
+/// older than the run. It holds the row's key, and [`ITEM`] names the table and the column.
+pub(crate) const STALE: &str = "race.stale";
+
+/// One serial run of a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SerialOrder {
+    /// Indexes into `together`.
+    pub(crate) actors: Vec<usize>,
+    /// See [`Schedule::delayed_jobs`].
+    pub(crate) delayed_jobs: Vec<u32>,
+    pub(crate) is_shifted: bool,
+}
+
+impl SerialOrder {
+    /// Returns the order in which each actor is followed by all of its jobs.
+    pub(crate) fn of(actors: &[usize]) -> Self {
+        Self { actors: actors.to_vec(), delayed_jobs: Vec::new(), is_shifted: false }
+    }
+
+    pub(crate) fn shifted(&self) -> Self {
+        Self { is_shifted: true, ..self.clone() }
+    }
+}
 
 /// What the comparison with serial orders needs to know of a system.
 #[derive(Clone, Debug, Default)]
@@ -141,20 +187,34 @@ impl RaceOutline {
 
 impl Schedule {
     pub(crate) fn is_serial(&self) -> bool {
-        self.holds.is_empty() && self.crash.is_none()
+        self.holds.is_empty() && self.late_hold.is_none() && self.crash.is_none()
     }
 
-    /// Returns the serial run of these actors of `together`, which are given by their indexes.
-    pub(crate) fn serial(&self, order: &[usize], shifted: bool) -> Self {
-        let together = order.iter().map(|index| self.together[*index]).collect();
+    pub(crate) fn serial(&self, order: &SerialOrder) -> Self {
+        let together: Vec<Actor> = order.actors.iter().map(|index| self.together[*index]).collect();
+        let delayed_jobs = match self.delayed_jobs.is_empty() {
+            true => order.delayed_jobs.clone(),
+            false => self.delayed_jobs.iter().take(together.len()).copied().collect(),
+        };
         Self {
             together,
             holds: Vec::new(),
+            late_hold: None,
             crash: None,
             tail: Duration::ZERO,
-            shifted,
+            shifted: order.is_shifted,
+            delayed_jobs,
             ..self.clone()
         }
+    }
+
+    /// Returns the most delayed jobs that may start before the actor with this index among all
+    /// actors. The limit of the first racer also applies to those of `before`.
+    pub(crate) fn delayed_jobs_before(&self, actor: usize) -> Option<u32> {
+        let position = actor.saturating_sub(self.before.len());
+        let unlimited = self.together.len().saturating_sub(self.delayed_jobs.len());
+        let index = position.checked_sub(unlimited).filter(|_| position < self.together.len())?;
+        self.delayed_jobs.get(index).copied()
     }
 }
 
@@ -174,11 +234,15 @@ impl fmt::Display for Schedule {
             ("together", list(&self.together)),
             ("after", list(&self.after)),
             ("holds", list(&self.holds)),
+            ("late_hold", self.late_hold.map(|point| point.to_string())),
             ("crash", self.crash.map(|point| point.to_string())),
             ("refusing", self.refusing.map(|operation| format!("{:?}", operation.as_str()))),
             ("pause", time(self.pause)),
             ("tail", time(self.tail)),
             ("shifted", self.shifted.then(|| "true".to_owned())),
+            ("clock_ahead", time(self.clock_ahead)),
+            ("skips_delays", self.skips_delays.then(|| "true".to_owned())),
+            ("delayed_jobs", list(&self.delayed_jobs)),
         ];
         let written =
             fields.into_iter().filter_map(|(name, value)| Some(format!("{name}: {}", value?)));

@@ -10,6 +10,7 @@
 //! Limits: a fault that hit these steps need not have caused the failure. Only a run that `shrink`
 //! has reduced has exactly the faults that the failure needs.
 
+mod account;
 mod deliveries;
 mod events;
 mod exchanges;
@@ -196,6 +197,20 @@ impl Story {
         let faults = causality::faults::Faults::of(run);
         let draft = Draft::of(run, &faults, property, witness);
         let setup = setup::of(run, property, &draft.slice, &draft.circumstances);
+
+        if let Some(account) = &run.finding(property).account {
+            let (violation, steps) = (sanitize(&account.summary), account::steps(account));
+            return Some(Self {
+                property,
+                name: shown_name(result),
+                violation,
+                steps,
+                untold: Vec::new(),
+                keys: draft.keys,
+                setup,
+                file_crash: None,
+            });
+        }
 
         let Selected { mut told, untold } = selection::select(run, draft.candidates, draft.room);
         if run.has_panicked() && raised(run).is_none() && has_disturbed_files(run) {

@@ -9,8 +9,11 @@
 use super::{load::Override, plan::Plan};
 use crate::{
     base::{table::Table, text::source::SyntaxKind},
-    blueprint::{schedule::Schedule, server::independently},
-    checkers::serial::{Outcome, References, orders},
+    blueprint::{
+        schedule::{Schedule, SerialOrder},
+        server::independently,
+    },
+    checkers::serial::{Outcome, References, orders, placements},
     engine::{
         api::{
             declarations::Attachment,
@@ -159,11 +162,17 @@ impl Plan {
         let schedule = self.setup.schedule()?.clone();
         let fault_free = RunSetup { rules: Vec::new(), ..(*self.setup).clone() };
         let mut outcomes = Table::new();
-        for order in orders(schedule.together.len()) {
-            for is_shifted in [false, true] {
-                let outcome = self.outcome(&fault_free, schedule.serial(&order, is_shifted));
-                outcomes.insert((order.clone(), is_shifted), outcome.map(Arc::new));
+        let run = |order: &SerialOrder| self.outcome(&fault_free, schedule.serial(order));
+        for actors in orders(schedule.together.len()) {
+            let plain = SerialOrder::of(&actors);
+            let outcome = run(&plain).map(Arc::new);
+            let others = outcome.as_ref().map(|it| placements(&schedule, &actors, it));
+            for order in others.unwrap_or_default() {
+                outcomes.insert(order.shifted(), run(&order.shifted()).map(Arc::new));
+                outcomes.insert(order.clone(), run(&order).map(Arc::new));
             }
+            outcomes.insert(plain.shifted(), run(&plain.shifted()).map(Arc::new));
+            outcomes.insert(plain, outcome);
         }
         Some(Arc::new(References { schedule, outcomes }))
     }

@@ -8,7 +8,7 @@
 //! The stages run in the order of [`Stage`] until the budget is spent. Results are taken in a fixed
 //! order and those beyond the budget are discarded, so the number of threads changes nothing.
 //!
-//! Limits: at most three actors overlap, and at most two executions are held.
+//! Limits: at most three actors overlap, and at most two executions are held, or one twice.
 
 mod case;
 mod doubts;
@@ -28,6 +28,7 @@ use crate::{
         actions::TriggerKind,
         schedule::{Actor, CrashFindings, Schedule},
     },
+    checkers::serial::{Caveats, Detour},
     engine::sim::cancel::has_stopped,
     scenario::{load::Override, schedules},
     search::sweep::{JobExecutor, JobFn},
@@ -69,9 +70,7 @@ pub(crate) struct RaceResult {
     pub(crate) unexamined_states: usize,
     /// All runs, including the serial ones.
     pub(crate) runs: u64,
-    pub(crate) masked: BTreeSet<String>,
-    /// The refusals that only overlapping requests get, and that change nothing.
-    pub(crate) excused: BTreeSet<String>,
+    pub(crate) caveats: Caveats,
     /// The scenario's properties that need more than a few requests to hold.
     pub(crate) inapplicable: BTreeSet<&'static str>,
     /// The scenario's properties that have missed a deadline which a hold alone can exceed.
@@ -108,6 +107,7 @@ pub(crate) fn race(
         working: BTreeSet::new(),
         racing: BTreeSet::new(),
         endings: BTreeMap::new(),
+        detours: Vec::new(),
     };
     let participants = bench.sample.participants(bench.system());
     search.result.participants = participants.len();
@@ -132,6 +132,7 @@ pub(crate) fn race(
     search.judge(Stage::LaterStates, unchanged);
     let has_tried_none = !search.result.tried.contains_key(&Stage::LaterStates);
     let lacks_later_states = lacks_paths || has_tried_none && search.has_left_later_states();
+    search.judge(Stage::Triples, groups::retries(&search.detours, &profiles));
     search.judge_triples(&profiles);
 
     if lacks_later_states {
@@ -154,6 +155,8 @@ struct Search<'a> {
     racing: BTreeSet<Participant>,
     /// The distinct endings of each handler in serial runs.
     endings: BTreeMap<Symbol, Vec<Ending>>,
+    /// The accesses that only schedules have had, each with the case that led to it.
+    detours: Vec<(Case, Detour)>,
 }
 
 impl Search<'_> {
@@ -192,7 +195,9 @@ impl Search<'_> {
             match found {
                 _ if has_stopped() => return ControlFlow::Break(()),
                 JobResult::Profile(Ok(profile)) => {
-                    self.working.extend(profile.has_worked.then_some(handler));
+                    if profile.has_worked {
+                        self.working.insert(handler);
+                    }
                     self.add_endings(&profile.endings);
                     profiles.entry(state.clone()).or_default().insert(*participant, profile);
                 }
@@ -244,7 +249,8 @@ impl Search<'_> {
 
     fn judge_triples(&mut self, profiles: &Profiles) {
         // A schedule takes at least one run, and there can be millions.
-        let mut triples = groups::triples(profiles);
+        let bench = self.bench;
+        let mut triples = groups::triples(profiles).filter(|group| group.is_possible(bench));
         let affordable: Vec<Group> = triples.by_ref().take(self.remaining() as usize).collect();
         let beyond: u64 = triples.map(|group| group.interferences.len() as u64).sum();
         self.judge(Stage::Triples, affordable);
@@ -254,6 +260,7 @@ impl Search<'_> {
     }
 
     fn judge(&mut self, stage: Stage, mut groups: Vec<Group>) {
+        groups.retain(|group| group.is_possible(self.bench));
         if self.bench.system().race.settings.crashes == CrashFindings::Off {
             groups.retain(Group::has_holds);
         }
@@ -285,8 +292,8 @@ impl Search<'_> {
         self.result.runs += trial.runs;
         (self.on_progress)(self.result.runs);
         *self.result.tried.entry(stage).or_default() += 1;
-        self.result.masked.extend(trial.masked);
-        self.result.excused.extend(trial.excused);
+        self.result.caveats.add(trial.caveats);
+        self.detours.extend(trial.detours.into_iter().map(|detour| (case.clone(), detour)));
         self.result.inapplicable.extend(trial.inapplicable);
         self.result.rushed.extend(trial.rushed);
         if let Some(reason) = trial.undecided {
@@ -316,7 +323,11 @@ impl Bench<'_> {
         let participants = |actors: &[Actor]| -> Option<Vec<Participant>> {
             actors.iter().map(|actor| self.sample.participant(*actor)).collect()
         };
-        let state = State { before: participants(&schedule.before)?, refusing: schedule.refusing };
+        let state = State {
+            before: participants(&schedule.before)?,
+            refusing: schedule.refusing,
+            is_pending: !schedule.delayed_jobs.is_empty(),
+        };
         let together = participants(&schedule.together)?;
         let profile = |actor: &Participant| Some((*actor, self.profile(&state, *actor).ok()?));
         let profiles: Profiles = together.iter().filter_map(profile).collect();
@@ -330,13 +341,35 @@ impl Bench<'_> {
                 groups
             }
         };
-        let violates = |trial: &Trial| trial.causes.iter().any(|cause| cause.property == property);
-        groups.iter().map(Group::cases).find_map(|mut cases| {
+        let mut detours = Vec::new();
+        let mut case = self.first_violating(&groups, property, may_run, &mut detours);
+        if case.is_none() && schedule.late_hold.is_some() {
+            let retries = groups::retries(&detours, &profiles);
+            case = self.first_violating(&retries, property, may_run, &mut Vec::new());
+        }
+        let (requests, schedule) = self.arrange(&case?);
+        Some(schedules::overrides(&requests, &schedule))
+    }
+
+    /// Returns the first case that violates a property. It adds the detours of the earlier ones.
+    fn first_violating(
+        &self,
+        groups: &[Group],
+        property: &str,
+        may_run: &mut dyn FnMut() -> bool,
+        detours: &mut Vec<(Case, Detour)>,
+    ) -> Option<Case> {
+        for mut cases in groups.iter().map(Group::cases) {
             cases.retain(|_| may_run());
-            let index = self.try_all(&cases).iter().position(violates)?;
-            let (requests, schedule) = self.arrange(&cases[index]);
-            Some(schedules::overrides(&requests, &schedule))
-        })
+            let trials = self.try_all(&cases);
+            for (case, trial) in cases.into_iter().zip(trials) {
+                if trial.causes.iter().any(|cause| cause.property == property) {
+                    return Some(case);
+                }
+                detours.extend(trial.detours.into_iter().map(|detour| (case.clone(), detour)));
+            }
+        }
+        None
     }
 
     /// Lists the request handlers that neither a client nor any other code calls in the sample run.

@@ -3,6 +3,7 @@
 //! Workloads, protocols and checkers share these types without importing each other. The engine
 //! carries them as opaque custom values.
 
+pub(crate) mod accesses;
 pub(crate) mod calls;
 pub(crate) mod events;
 pub mod orders;

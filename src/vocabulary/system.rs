@@ -12,6 +12,7 @@
 //! A commit is named by its position in a database's log, so the logs at the end of the run decide
 //! whether it survived. Rules and screens use named events instead of these facts.
 
+use super::accesses::{AccessBegan, AccessEnded, DelayEnded, ExecutionBegan};
 use crate::{
     base::{fields::Fields, symbol::Symbol},
     engine::events::{
@@ -147,7 +148,7 @@ crate::words! {
     pub(crate) struct ViewRow { view: Symbol, query: Fields, result: Fields }
 }
 
-/// All of the facts above.
+/// All of the facts above, and those of a schedule's accesses.
 pub(crate) const FACTS: &[&CustomTypeInfo] = &[
     RowCommitted::INFO,
     EventCommitted::INFO,
@@ -176,6 +177,10 @@ pub(crate) const FACTS: &[&CustomTypeInfo] = &[
     QueryAnswered::INFO,
     ScheduleEnded::INFO,
     IntentShared::INFO,
+    ExecutionBegan::INFO,
+    AccessBegan::INFO,
+    AccessEnded::INFO,
+    DelayEnded::INFO,
 ];
 
 /// Reports a committed change of a row of a SQL table, for query rules.

@@ -94,7 +94,7 @@ starter_test() {
     cd "$tools/shop"
     # The test must fail, with the starter's lost update.
     PATH=$tools/bin:$PATH pytest --quiet --splitbrain-schedule=1,1@actor.buy:1:1 >output.txt || true
-    if ! tr -s '\n ' ' ' <output.txt | grep -q 'VIOLATED serial: .* stock is 1 instead of 0'; then
+    if ! tr -s '\n ' ' ' <output.txt | grep -q 'VIOLATED lost update: shop_item.stock (id 1) is 1, but'; then
         cat output.txt
         echo "error: the starter's test does not report its race" >&2
         exit 1

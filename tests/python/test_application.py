@@ -96,9 +96,9 @@ class Launcher(unittest.TestCase):
             self.assertEqual((runner.reason_to_stop(), runner.runs()), (None, 0))
             test.stop("skip", "à bientôt")
             test.note_runs(3)
-            test.note_uncompared_mock("log.info")
+            test.note_mapper("django")
             self.assertEqual(runner.reason_to_stop(), exchange.Stop("skip", "à bientôt"))
-            self.assertEqual((runner.runs(), runner.uncompared_mocks()), (3, ["log.info"]))
+            self.assertEqual((runner.runs(), runner.mapper()), (3, "django"))
 
     def test_a_failure_without_a_report_is_no_verdict(self) -> None:
         report = json.dumps({"type": "race"})

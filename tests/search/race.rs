@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod comparison;
+mod findings;
 mod generated;
 mod trust;
 
@@ -99,9 +100,9 @@ fn an_overdraft_is_found_without_a_rule_and_a_lock_repairs_it() {
     assert_says(
         &found,
         &[
-            "no serial order of act #1 and act #2",
-            "balance is -20 instead of 40",
-            "(act #1) is held",
+            "stale check: accounts.balance (id 1) is -20, but one at a time it is 40 [serial]",
+            "act #1 reads balance 100",
+            "usually: read with FOR UPDATE",
         ],
     );
     assert_eq!(found.matches("VIOLATED").count(), 1, "{found}");
@@ -127,7 +128,8 @@ fn the_command_of_a_finding_repeats_it_and_its_file_gets_a_repair() {
     assert_says(&output(&format!("splitbrain run '{file}'"), 0), &[message]);
     let page = scratch("race_saved_finding.html");
     output(&format!("splitbrain report '{file}' -o '{}'", page.display()), 0);
-    assert_says(&fs::read_to_string(page).unwrap(), &["balance is -20 instead of 40"]);
+    assert_says(&fs::read_to_string(page).unwrap(), &[message, "act #1 reads balance 100"]);
+    assert_says(&fs::read_to_string(&file).unwrap(), &["version: "]);
 
     let why = json(&format!("splitbrain why '{file}' -j 1"));
     assert_says(why["repair"]["change"].as_str().unwrap_or_default(), &["FOR UPDATE"]);
@@ -230,7 +232,7 @@ fn a_search_that_has_tested_too_little_is_inconclusive() {
     let reads = r#"(on: Request("act"), do: [Sql("SELECT balance FROM accounts")])"#;
     let refuses = &WITHDRAW.replace("< 60", "< 600");
     let never_ends = r#"(on: Request("act"), do: [Enqueue(queue: "jobs", job: "Late", after: "24h")]),
-        (on: Job("jobs", "Late"), do: [Sql("DELETE FROM accounts")])"#;
+        (on: Job("jobs", "Late"), do: [Sql("DELETE FROM accounts"), Enqueue(queue: "jobs", job: "Late", after: "24h")])"#;
     for (name, handlers, more, reason) in [
         ("reads", reads, "", "no two accesses conflict"),
         ("refuses", refuses, "", "app.act never succeeds and writes nothing"),

@@ -1,6 +1,7 @@
 """The fixture `race` finds races from ordinary tests, and never passes without having raced.
 
-Most cases are in the projects of the folder `racing`, each with its result in its docstring.
+Most cases are in the projects of the folder `racing`, each with its result in its docstring:
+the outcome, and then phrases of the output. A phrase after `not` must be absent.
 """
 
 import ast
@@ -67,7 +68,7 @@ def functions_in(node, path=()):
 
 
 def cases():
-    for project in ("library", "store", "with_redis", "plain", "classes"):
+    for project in ("library", "store", "with_redis", "plain", "classes", "verdicts"):
         for name, node in functions_in(ast.parse((RACING / project / "cases.py").read_text())):
             if node.name.startswith("test_"):
                 expected = ast.get_docstring(node).split(" | ")
@@ -83,21 +84,24 @@ def test_case(run, environment, project, name, expected):
     counted = re.findall(r"\d+ (passed|xfailed|skipped|error)", output.rpartition("= ")[2])
     raised = re.findall(r"the test has raised (\w+)", output)
     assert {*counted, *raised} == {outcome}
-    assert [phrase for phrase in phrases if phrase not in output] == []
+    for phrase in phrases:
+        assert phrase[4:] not in output if phrase.startswith("not ") else phrase in output
 
 
 def test_the_starter_has_two_bugs_and_their_repairs(run, shop):
     assert len((shop / "test_shop.py").read_text().splitlines()) <= 10
     output = run(shop, "--splitbrain-budget=50")
-    assert "stock is 1 instead of 0" in output
-    assert "VIOLATED all_or_nothing" in output
-    assert "[shop/views.py:9]" in output
+    assert "is 1, but one at a time it is 0" in output
+    assert "VIOLATED half-done request" in output
+    assert "reads stock 2 shop/views.py:9" in output
+    assert 'or write F("stock") - 1' in output
     page = Path(re.search(r"report file://(\S+)", output)[1])
-    assert "stock is 1 instead of 0" in page.read_text()
+    assert "is 1, but one at a time it is 0" in page.read_text()
+    assert "buy #2 writes stock 1" in page.read_text()
 
     again = shlex.split(re.search(r"again pytest (\S+ \S+)", output)[1])
     output = run(shop, *again)
-    assert "stock is 1 instead of 0" in output
+    assert "is 1, but one at a time it is 0" in output
     assert "tried 1 schedule " in output
 
     edit(shop / "shop/views.py", *REPAIRS)
@@ -138,7 +142,7 @@ def test_outside(race):
 """)
         output = run(shop, "-n", 2, "--splitbrain-budget=20")
         assert "2 failed, 1 passed" in output
-        assert "stock is 1 instead of 0" in output
+        assert "is 1, but one at a time it is 0" in output
         assert f"reach 127.0.0.1:{address[1]}, which is outside the simulation: mock" in output
 
         server.setblocking(False)
@@ -167,11 +171,11 @@ def test_a_project_on_sqlite_is_refused(run, shop):
 @pytest.mark.parametrize(
     ("stock", "schedule", "difference"),
     [
-        ("last_item", "1,2@actor.checkout:1:24", "num_allocated is 2 instead of 1"),
-        ("in_stock", "1,2@actor.checkout:1:6", "num_applications is 1 instead of 2"),
-        ("in_stock", "1,3@actor.checkout:1:24", "quantity is 2 instead of 1"),
-        ("in_stock", "1,4@actor.checkout:1:24", "num_orders is 0 instead of 1"),
-        ("in_stock", "3,3@actor.add:1:31", "quantity is 2 instead of 3"),
+        ("last_item", "1,2@actor.checkout:1:24", "is 2, but one at a time it is 1"),
+        ("in_stock", "1,2@actor.checkout:1:6", "is 1, but one at a time it is 2"),
+        ("in_stock", "1,3@actor.checkout:1:24", "is 2, but one at a time it is 1"),
+        ("in_stock", "1,4@actor.checkout:1:24", "is 0, but one at a time it is 1"),
+        ("in_stock", "3,3@actor.add:1:31", "is 2, but one at a time it is 3"),
         ("in_stock", "1,3@actor.checkout:1:51", "fails (TransactionManagementError, 23505)"),
     ],
 )
@@ -191,7 +195,7 @@ def test_a_race_of_oscar_ends_at_serializable(run, environment, stock, schedule,
 
     output = run(*options, f"cases.py::test_serializable[{stock}]")
     assert "1 schedule in" in output
-    assert "VIOLATED serial" not in output
+    assert "[serial]" not in output
     assert re.search("set-up.* came from the cache", output)
 
 

@@ -44,7 +44,7 @@ def test_the_job_fails_on_a_race_and_passes_on_its_repair(
         command = ["bash", "-ec", INSTALLERS + script]
         code = subprocess.run(command, cwd=shop, env=variables, timeout=1800).returncode
         report = " ".join((shop / "reports/pytest.xml").read_text().split())
-        return code, "stock is 1 instead of 0" in report
+        return code, "is 1, but one at a time it is 0" in report
 
     assert run_job() == (1, True)
     subprocess.run(["bash", "-ec", collect_reports], cwd=shop, check=True)

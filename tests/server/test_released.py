@@ -144,10 +144,10 @@ def test_the_starter_finds_no_sdk_without_its_own(released):
 @pytest.mark.parametrize(
     ("option", "phrases"),
     [
-        ("--splitbrain-budget=50", ["stock is 1 instead of 0", "VIOLATED all_or_nothing"]),
+        ("--splitbrain-budget=50", ["is 1, but one at a time it is 0", "all_or_nothing"]),
         # The release printed these schedules for its two findings.
-        ("--splitbrain-schedule=1,1@actor.buy:1:1", ["stock is 1 instead of 0"]),
-        ("--splitbrain-schedule=1@crash:actor.buy:1:4", ["VIOLATED all_or_nothing"]),
+        ("--splitbrain-schedule=1,1@actor.buy:1:1", ["is 1, but one at a time it is 0"]),
+        ("--splitbrain-schedule=1@crash:actor.buy:1:4", ["all_or_nothing"]),
     ],
 )
 def test_the_starters_race_test_still_fails(released, packages, sdk, option, phrases):

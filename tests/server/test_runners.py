@@ -51,7 +51,7 @@ def test_manage_py_runs_races_beside_ordinary_tests(shell, project):
     assert "Ran 3 tests" in output
     assert "FAILED (failures=1)" in output
     assert "test_a_row_lock: no race in" in output
-    assert "stock is 1 instead of 0" in " ".join(output.split())
+    assert "is 1, but one at a time it is 0" in " ".join(output.split())
     assert "loading the fixture's" not in output
 
     again = re.search(r"again +(.*)", output)[1]
@@ -121,7 +121,7 @@ def test_many_migrations_are_cached(shell, project, environment, command):  # no
     edit(project / "cases.py", ("stock=2)", "stock=3)"))
     output = " ".join(shell(project, command).split())
     assert "set-up's database came from the cache" in output
-    assert "stock is 2 instead of 1" in output
+    assert "is 2, but one at a time it is 1" in output
 
 
 def test_an_installed_plugin_causes_no_warning(run, environment, tmp_path):  # noqa: F811

@@ -156,7 +156,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Says what each passing `race` has covered."""
+    """Says what each passing `race` has covered, and gives its warnings."""
     reports = terminalreporter.getreports("passed") + terminalreporter.getreports("failed")
     notes = set()
     for report in reports:

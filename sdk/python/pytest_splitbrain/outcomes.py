@@ -31,7 +31,7 @@ class SetupError(Failed):
 
 
 class SplitbrainWarning(UserWarning):
-    """A test passed with a warning, such as a check that tested little or a half-done request."""
+    """A test passed with a warning, such as a check that tested little."""
 
     __module__ = "pytest_splitbrain"
 

@@ -9,16 +9,20 @@
 //! layer runs no simulation: a plan gives the checker its references.
 
 mod comparison;
+mod explanation;
 mod judge;
 mod outcome;
 
 pub(crate) use comparison::{Comparison, IGNORED_BY_DEFAULT};
-pub(crate) use judge::{Acceptance, Breach, Judgement, judge, orders};
+pub(crate) use explanation::{Explanation, Step};
+pub(crate) use judge::{
+    Acceptance, Breach, Caveats, Damage, Detour, Judgement, judge, orders, placements,
+};
 pub(crate) use outcome::{Answer, Outcome, Role};
 
 use crate::{
     base::{symbol::Symbol, text::plural::plural},
-    blueprint::schedule::Schedule,
+    blueprint::schedule::{Schedule, SerialOrder},
     checkers::{
         Finding, FindingKind, Verdict, check_result, ensure, prelude::*, resolve_citations,
         support::evidence::is_fault_free, witness,
@@ -78,8 +82,7 @@ pub(crate) fn is_property(name: &str) -> bool {
 /// The serial runs of a schedule.
 pub(crate) struct References {
     pub(crate) schedule: Arc<Schedule>,
-    /// By the order of the actors, and by whether the run is shifted.
-    pub(crate) outcomes: Table<(Vec<usize>, bool), Result<Arc<Outcome>, String>>,
+    pub(crate) outcomes: Table<SerialOrder, Result<Arc<Outcome>, String>>,
 }
 
 /// Without references, no property is exercised.
@@ -106,9 +109,8 @@ struct Serial {
 impl Serial {
     fn judge(&self, references: &References, outcome: &Outcome) -> Result<Judgement, String> {
         let system = self.catalog.blueprint().expect("only a system has a schedule");
-        let mut look_up = |order: &[usize], is_shifted| {
-            let found = references.outcomes.get(&(order.to_vec(), is_shifted));
-            found.expect("every order has been run").clone()
+        let mut look_up = |order: &SerialOrder| {
+            references.outcomes.get(order).expect("every order has been run").clone()
         };
         if !is_fault_free(&self.signals) && references.schedule.crash.is_none() {
             return Err(
@@ -184,6 +186,16 @@ impl Checker for Serial {
     fn finding(&self, property: &str, _: &Witness) -> Finding {
         let breach = self.breaches.iter().find(|breach| breach.property == property);
         let names = breach.iter().flat_map(|breach| &breach.sources).map(|name| Symbol::new(name));
-        Finding { names: names.collect(), ..Finding::of_kind(FindingKind::Unfinished) }
+        let explanation = breach.and_then(|breach| breach.explanation.as_ref());
+        let repair = explanation.and_then(Explanation::repair);
+        Finding {
+            names: names.collect(),
+            setup: repair
+                .map(|repair| format!("The usual repair: {repair}."))
+                .into_iter()
+                .collect(),
+            account: explanation.and_then(Explanation::account),
+            ..Finding::of_kind(FindingKind::Unfinished)
+        }
     }
 }

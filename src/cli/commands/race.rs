@@ -8,20 +8,16 @@
 //! have the violation. The scenario's `expect` describes its own faults and workload, and does not
 //! apply: any violation fails the command.
 
+mod finding;
 mod output;
 
-use super::run::{expectation, write_page};
 use crate::{
     base::text::source::{EditedText, SyntaxTree},
-    blueprint::schedule::CrashFindings,
-    checkers::{
-        CheckResult, Verdict, serial::NO_NEW_ERRORS, support::verdicts::violated_properties,
-    },
+    checkers::{serial::Damage, support::verdicts::violated_properties},
     cli::{
         Format,
         prelude::*,
         support::{
-            divergence::ensure_repeatable,
             embedded,
             loading::scenario_files,
             overrides::Overrides,
@@ -30,7 +26,6 @@ use crate::{
             threads::{INTERRUPTED, ThreadPool, is_interrupted, thread_count},
         },
     },
-    report::page::{PageOptions, page},
     scenario::{
         load::{Override, load, rewrite},
         run::PANIC,
@@ -38,11 +33,12 @@ use crate::{
     },
     search::{
         block::PanicCatcher,
-        race::{self, Bench, Case, Cause, RaceResult, Stage},
+        race::{self, Bench, Case, RaceResult, Stage},
         shrink::CapturedRun,
         summary::{program_flags, shell_quote},
     },
 };
+use finding::Finding;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::path::{Path, PathBuf};
 
@@ -89,19 +85,6 @@ pub(crate) struct Arguments {
     test: Option<String>,
 }
 
-/// A finding, with the run that shows it.
-struct Finding {
-    case: Case,
-    cause: Cause,
-    /// Whether it leaves the exit code unchanged.
-    is_warning: bool,
-    run: Run,
-    /// Its violation, unless the run has differed from that of the search.
-    result: Option<CheckResult>,
-    /// The path of its HTML page.
-    page: Option<String>,
-}
-
 /// All that the command reports.
 struct Report<'a> {
     arguments: &'a Arguments,
@@ -110,8 +93,10 @@ struct Report<'a> {
     bench: &'a Bench<'a>,
     budget: u64,
     result: RaceResult,
-    /// Failures come before warnings, and errors before differences.
+    /// The worst first. Those after crashes may be only warnings.
     findings: Vec<Finding>,
+    /// The schedules whose outcomes are right, although their actors did something suspicious.
+    suspicions: Vec<Finding>,
 }
 
 pub(crate) fn race(environment: &Environment<'_>, arguments: &Arguments) -> Code {
@@ -166,20 +151,22 @@ fn load_and_race(
         environment.eprint("interrupted: some schedules were not tried\n");
     }
 
-    let mut findings = Vec::new();
-    for (case, cause) in std::mem::take(&mut result.findings) {
-        let (plan, run) = record(environment, &bench, &case, catch)?;
-        let mut finding = Finding::new(&bench, case, cause, run);
-        // A page runs its schedule again. Random values from native code keep only the verdict equal.
-        if arguments.test.is_some() && ensure_repeatable(&plan, &finding.run).is_ok() {
-            let file = path.with_file_name(format!("finding-{}.html", findings.len() + 1));
-            let written = write_page(&file, &finding.html(&plan, arguments));
-            finding.page = Some(written.map_err(|error| environment.usage_error(&error))?);
-        }
-        findings.push(finding);
+    let (mut suspicions, findings): (Vec<Finding>, Vec<Finding>) =
+        finding::all(environment, &bench, std::mem::take(&mut result.findings), arguments, catch)?
+            .into_iter()
+            .partition(|finding| finding.cause.damage == Damage::Suspected);
+    // They are mostly further signs of the same race.
+    if findings.iter().any(|finding| !finding.is_warning) {
+        suspicions.clear();
     }
-    findings.sort_by_key(|it| (it.is_warning, it.cause.property != NO_NEW_ERRORS));
-    let report = Report { arguments, plan: &plan, bench: &bench, budget, result, findings };
+    result.doubts.extend(result.caveats.stale_reads.iter().map(|column| {
+        format!(
+            "an actor reads {column} from an object that was loaded before the actors started, and an \
+             actor writes that column. Its old value would hide a race: load the object in each request"
+        )
+    }));
+    let report =
+        Report { arguments, plan: &plan, bench: &bench, budget, result, findings, suspicions };
     environment.print(&match environment.format {
         Format::Human => report.text(),
         Format::Json | Format::Jsonl => format!("{}\n", report.json()),
@@ -247,8 +234,7 @@ fn repeat(bench: &Bench<'_>, case: &Case) -> RaceResult {
         participants: case.participants().count(),
         tried: [(stage, 1)].into(),
         runs: trial.runs,
-        masked: trial.masked,
-        excused: trial.excused,
+        caveats: trial.caveats,
         doubts: Vec::from_iter(doubt),
         ..RaceResult::default()
     }
@@ -265,29 +251,6 @@ fn record(
     let plan = load_generated(environment, &bench.plan.name, text)?;
     let run = displayed(CapturedRun::of(&plan, SEED, catch));
     Ok((plan, run))
-}
-
-impl Finding {
-    fn new(bench: &Bench<'_>, case: Case, cause: Cause, run: Run) -> Self {
-        let shows_it = |result: &&CheckResult| {
-            let is_exception = (result.property, cause.property) == (PANIC, NO_NEW_ERRORS);
-            matches!(result.verdict, Verdict::Violated(_))
-                && (result.property == cause.property || is_exception)
-        };
-        let result = run.judgements.iter().find(shows_it).cloned();
-        let is_warning =
-            cause.follows_crash && bench.system().race.settings.crashes != CrashFindings::Fail;
-        Self { case, cause, is_warning, run, result, page: None }
-    }
-
-    fn html(&self, plan: &Plan, arguments: &Arguments) -> String {
-        let options = PageOptions {
-            command: arguments.command(&self.case),
-            expected: expectation(plan, &plan.expectation_of(&self.run)).text,
-            events_max: schedules::EVENTS_MAX as usize,
-        };
-        page(&self.run, plan, &options)
-    }
 }
 
 fn save(
@@ -318,9 +281,7 @@ impl Report<'_> {
     fn exit_code(&self) -> Code {
         let Self { findings, result, .. } = self;
         match findings.iter().any(|finding| !finding.is_warning) {
-            _ if findings.iter().any(|finding| finding.result.is_none()) && !is_interrupted() => {
-                Code::Diverged
-            }
+            _ if findings.iter().any(Finding::has_diverged) && !is_interrupted() => Code::Diverged,
             true => Code::NotAsExpected,
             false if result.participants == 0 => Code::NothingToRun,
             false if result.doubts.is_empty() && !is_interrupted() => Code::AsExpected,

@@ -106,6 +106,11 @@ impl Clock {
         self.jumped_by = Some(rule);
     }
 
+    /// Moves the clock forward without a fault.
+    pub(crate) fn advance(&mut self, by: Duration) {
+        self.offset = self.offset.saturating_add_unsigned(by.as_nanos());
+    }
+
     /// Converts a duration on this clock to true time, rounding up.
     pub(super) fn true_duration(&self, local: Duration) -> Duration {
         let parts = self.drift.as_parts();

@@ -5,6 +5,7 @@
 //!   A, B        A held before each access that conflicts with B, which then runs to its end
 //!               both held before statements that commit by themselves, which then run at once
 //!   A, B, C     the same with two others
+//!               or A held for B, and again for C before an access that only B has led to
 //! ```
 //!
 //! The first actor runs up to its hold as it did alone, so its sites are exact.
@@ -14,8 +15,11 @@ use super::{
     case::{Interference, State},
     profile::{Footprint, Profile, Site},
 };
-use crate::blueprint::{architecture::ComponentKind, schedule::Point};
-use std::collections::BTreeMap;
+use crate::{
+    blueprint::{architecture::ComponentKind, schedule::Point},
+    checkers::serial::Detour,
+};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of schedules in one job. Each job repeats the serial runs of its actors.
 const JOB_SIZE_MAX: usize = 32;
@@ -51,6 +55,10 @@ impl Group {
         self.interferences.iter().any(|interference| !interference.holds.is_empty())
     }
 
+    pub(super) fn is_possible(&self, bench: &Bench<'_>) -> bool {
+        !bench.repeats_single_actor(&self.state, &self.together)
+    }
+
     pub(super) fn into_jobs(self) -> Vec<Self> {
         let chunks = self.interferences.chunks(JOB_SIZE_MAX);
         chunks.filter_map(|chunk| Self::new(&self.state, &self.together, chunk.to_vec())).collect()
@@ -67,7 +75,7 @@ impl Group {
 }
 
 fn hold(points: &[Point]) -> Interference {
-    Interference { holds: points.to_vec(), crash: None }
+    Interference { holds: points.to_vec(), ..Interference::default() }
 }
 
 /// Returns the sites at which a hold lets others change what the next access finds. A hold before a
@@ -122,6 +130,7 @@ pub(super) fn holds(
         }
         groups.extend(Group::new(state, &pair, interferences));
     }
+    groups.retain(|group| group.is_possible(bench));
     groups
 }
 
@@ -149,7 +158,8 @@ fn simultaneous(first: &Profile, second: &Profile) -> Vec<Interference> {
 pub(super) fn crashes(state: &State, profiles: &Profiles, is_wanted: &Filter<'_>) -> Vec<Group> {
     let group = |(actor, profile): (&Participant, &Profile)| {
         let sites = profile.sites.iter().filter(|site| site.follows_effect && is_wanted(&[*actor]));
-        let crash = |site: &Site| Interference { holds: Vec::new(), crash: Some(site.point) };
+        let crash =
+            |site: &Site| Interference { crash: Some(site.point), ..Interference::default() };
         Group::new(state, &[*actor], sites.map(crash).collect())
     };
     profiles.iter().filter_map(group).collect()
@@ -186,22 +196,54 @@ pub(super) fn triples(profiles: &Profiles) -> impl Iterator<Item = Group> {
     })
 }
 
+/// Returns the triples in which a third actor writes a store just before a detour uses it. Each
+/// detour is tried from the first case that has it.
+pub(super) fn retries(detours: &[(Case, Detour)], profiles: &Profiles) -> Vec<Group> {
+    let mut seen = BTreeSet::new();
+    let mut groups: Vec<Group> = Vec::new();
+    for (case, detour) in detours {
+        for (third, profile) in profiles {
+            let is_rival = detour.stores.iter().any(|store| profile.footprint.writes_to(*store));
+            let is_second_tick =
+                matches!(third, Participant::Tick(_)) && case.together.contains(third);
+            let key = (detour.point.handler, detour.shape, detour.repetitions, *third);
+            if !is_rival || is_second_tick || !seen.insert(key) {
+                continue;
+            }
+
+            let together = [&case.together[..], &[*third]].concat();
+            let interference =
+                Interference { late_hold: Some(detour.point), ..case.interference.clone() };
+            match groups.iter_mut().find(|it| it.state == case.state && it.together == together) {
+                Some(group) => group.interferences.push(interference),
+                None => groups.extend(Group::new(&case.state, &together, vec![interference])),
+            }
+        }
+    }
+    groups
+}
+
 /// Lists the later states, each with the actors that may act differently in it: after each actor,
-/// after what a failing request probably needs, after the workload's first requests, with each
+/// before its delayed jobs, after what a failing request probably needs, after the workload's first requests, with each
 /// refusal of a provider, and one step from each limit that the workload reaches.
 pub(super) fn later_states(
     bench: &Bench<'_>,
     participants: &[Participant],
     initial: &Profiles,
 ) -> Vec<(State, Participant)> {
-    let after = |before: Vec<Participant>| State { before, refusing: None };
     let mut jobs = Vec::new();
     for (actor, profile) in
         initial.iter().filter(|(_, profile)| profile.has_worked && profile.footprint.has_writes())
     {
-        let affected =
-            initial.iter().filter(|(_, other)| other.footprint.conflicts_with(&profile.footprint));
-        jobs.extend(affected.map(|(other, _)| (after(vec![*actor]), *other)));
+        let state = State::after(vec![*actor]);
+        for (other, _) in
+            initial.iter().filter(|(_, it)| it.footprint.conflicts_with(&profile.footprint))
+        {
+            jobs.push((state.clone(), *other));
+            if profile.has_delayed_jobs {
+                jobs.push((State { is_pending: true, ..state.clone() }, *other));
+            }
+        }
     }
 
     let mut add_all = |state: State, further: &[Participant]| {
@@ -209,29 +251,33 @@ pub(super) fn later_states(
     };
     for (actor, _) in initial.iter().filter(|(_, profile)| !profile.has_worked) {
         if let Participant::Request(index) = *actor {
-            add_all(after(bench.sample.preparation(index)), &[]);
+            add_all(State::after(bench.sample.preparation(index)), &[]);
         }
     }
     for length in 2..=OPENING_MAX.min(bench.sample.len()) {
         let request = |index| Participant::Request(bench.sample.first_like(index));
         let next: Vec<Participant> = (length..bench.sample.len()).take(2).map(request).collect();
-        add_all(after((0..length).map(request).collect()), &next);
+        add_all(State::after((0..length).map(request).collect()), &next);
     }
 
     for operation in bench.system().race.operations.iter().filter(|operation| operation.may_refuse)
     {
         let callers =
             initial.iter().filter(|(_, profile)| profile.footprint.writes_to(operation.name));
-        let state = State { before: Vec::new(), refusing: Some(operation.name) };
+        let state = State { refusing: Some(operation.name), ..State::default() };
         jobs.extend(callers.map(|(actor, _)| (state.clone(), *actor)));
     }
 
     for last in bench.sample.last_before_limits() {
         let request = |index| Participant::Request(bench.sample.first_like(index));
-        jobs.push((after((0..last).map(request).collect()), request(last)));
+        jobs.push((State::after((0..last).map(request).collect()), request(last)));
     }
 
-    let mut seen = std::collections::BTreeSet::new();
-    jobs.retain(|job| job.0 != State::default() && seen.insert(job.clone()));
+    let mut seen = BTreeSet::new();
+    jobs.retain(|job @ (state, actor)| {
+        *state != State::default()
+            && !bench.repeats_single_actor(state, &[*actor])
+            && seen.insert(job.clone())
+    });
     jobs
 }

@@ -22,6 +22,7 @@ pub(crate) struct Profile {
     pub(super) footprint: Footprint,
     /// Whether it has succeeded or written something.
     pub(super) has_worked: bool,
+    pub(super) has_delayed_jobs: bool,
     /// How each execution has ended, including those that led to its state.
     pub(super) endings: Vec<Ending>,
     /// The handlers and the steps that it went through, to tell whether it took another branch.
@@ -104,7 +105,7 @@ impl Footprint {
 impl Profile {
     /// The run must be recorded in full, with one actor in `together` and none in `after`.
     pub(super) fn of(run: &Run, outcome: &Outcome, system: &Blueprint) -> Self {
-        let mut profile = Self::default();
+        let mut profile = Self { has_delayed_jobs: outcome.has_delayed_jobs(), ..Self::default() };
         let mut starts = Table::new();
         // The latest site of each execution.
         let mut latest = Table::<(NodeId, u64), usize>::new();

@@ -15,21 +15,25 @@ use crate::{
     blueprint::{
         Blueprint,
         architecture::ComponentKind,
-        schedule::{Actor, Schedule, TOGETHER_MAX},
+        schedule::{Actor, Schedule, SerialOrder, TOGETHER_MAX},
     },
     checkers::{
         FindingKind,
-        serial::{self, Acceptance, Breach, NO_NEW_ERRORS, Outcome, judge},
+        serial::{
+            self, Acceptance, Breach, Caveats, Damage, Detour, Explanation, NO_NEW_ERRORS, Outcome,
+            judge,
+        },
         support::verdicts::violated_properties,
     },
     engine::sim::setup::RunSetup,
     scenario::{
         load::rewrite,
         schedules::{self, EVENTS_MAX, SEED, describe_exception},
+        version,
     },
     search::{block::PanicCatcher, prelude::*},
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 /// The longest `pause` and `tail`. Idle components poll meanwhile, which takes time.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -54,8 +58,8 @@ pub(crate) struct Trial {
     pub(crate) causes: Vec<Cause>,
     /// A clause that says why the comparison has no verdict.
     pub(crate) undecided: Option<String>,
-    pub(crate) masked: BTreeSet<String>,
-    pub(crate) excused: BTreeSet<String>,
+    pub(crate) caveats: Caveats,
+    pub(super) detours: Vec<Detour>,
     /// Whether no execution has overlapped another, and none was interrupted.
     pub(crate) is_undisturbed: bool,
     /// The scenario's properties whose obligations a serial run of these few requests misses too.
@@ -70,8 +74,10 @@ pub(crate) struct Trial {
 #[derive(Clone, Debug)]
 pub(crate) struct Cause {
     pub(crate) property: &'static str,
+    pub(crate) damage: Damage,
     pub(crate) subjects: Vec<String>,
     pub(crate) acceptance: Option<Acceptance>,
+    pub(crate) explanation: Option<Explanation>,
     pub(crate) follows_crash: bool,
     /// Whether it needs neither a hold nor a crash.
     pub(super) is_serial: bool,
@@ -82,15 +88,24 @@ impl Cause {
         let follows_crash = case.interference.crash.is_some();
         Self {
             property,
+            damage: if property == NO_NEW_ERRORS { Damage::Error } else { Damage::Data },
             subjects: vec![subject],
             acceptance: None,
+            explanation: None,
             follows_crash,
             is_serial: false,
         }
     }
 
-    fn of_breach(Breach { property, subjects, acceptance, .. }: Breach, case: &Case) -> Self {
-        Self { subjects, acceptance, ..Self::new(property, String::new(), case) }
+    fn of_breach(breach: Breach, case: &Case) -> Self {
+        let Breach { property, damage, subjects, acceptance, explanation, .. } = breach;
+        Self {
+            damage,
+            subjects,
+            acceptance,
+            explanation,
+            ..Self::new(property, String::new(), case)
+        }
     }
 }
 
@@ -117,6 +132,14 @@ impl<'a> Bench<'a> {
         1 < roles.filter(|role| Some(*role) == service).count()
     }
 
+    /// Returns whether an actor that `once` names would run again.
+    pub(super) fn repeats_single_actor(&self, state: &State, together: &[Participant]) -> bool {
+        together.iter().enumerate().any(|(index, actor)| {
+            self.system().race.settings.once.contains(&self.sample.handler(*actor))
+                && (state.before.contains(actor) || together[..index].contains(actor))
+        })
+    }
+
     /// Returns the requests of a case in scenario syntax, and its schedule.
     pub(super) fn arrange(&self, case: &Case) -> (Vec<String>, Schedule) {
         let mut requests = Vec::new();
@@ -135,11 +158,15 @@ impl<'a> Bench<'a> {
             together: actors(&case.together),
             after: actors(&self.aftermath(case)),
             holds: case.interference.holds.clone(),
+            late_hold: case.interference.late_hold,
             crash: case.interference.crash,
             refusing: case.state.refusing,
             pause: self.pause(),
             tail: self.tail(),
             shifted: false,
+            clock_ahead: whole_milliseconds(self.system().race.settings.elapsed),
+            skips_delays: self.has_component(ComponentKind::Queue),
+            delayed_jobs: vec![0; if case.state.is_pending { case.together.len() } else { 0 }],
         };
         if let Some(check) = &self.sample.check {
             requests.push(check.written.clone());
@@ -254,6 +281,7 @@ impl<'a> Bench<'a> {
             _ => format!("ViolatesAll({violated:?})"),
         };
         sets.push(("expect".to_owned(), expect));
+        sets.push((version::FIELD.to_owned(), self.plan.version().to_string()));
         rewrite(&self.plan.text, &sets)
     }
 
@@ -276,8 +304,7 @@ impl<'a> Bench<'a> {
         }
         let is_handler =
             |name: Symbol| self.system().code.handlers.iter().any(|it| it.name == name);
-        let mut points = case.interference.holds.iter().chain(&case.interference.crash);
-        if let Some(point) = points.find(|point| !is_handler(point.handler)) {
+        if let Some(point) = case.interference.points().find(|point| !is_handler(point.handler)) {
             return Err(format!("no handler is called `{}`", point.handler));
         }
         match case.state.refusing {
@@ -308,7 +335,7 @@ struct Trials<'a> {
     setup: RunSetup,
     /// Without holds and without a crash.
     schedule: Schedule,
-    references: Table<(Vec<usize>, bool), Result<Arc<Outcome>, String>>,
+    references: Table<SerialOrder, Result<Arc<Outcome>, String>>,
     /// The scenario's own properties that this schedule violates, once that is known.
     serial_violations: Option<Vec<&'static str>>,
     runs: u64,
@@ -316,8 +343,8 @@ struct Trials<'a> {
 
 impl Trials<'_> {
     fn run(&mut self, case: &Case) -> Trial {
-        let Interference { holds, crash } = case.interference.clone();
-        let schedule = Schedule { holds, crash, ..self.schedule.clone() };
+        let Interference { holds, late_hold, crash } = case.interference.clone();
+        let schedule = Schedule { holds, late_hold, crash, ..self.schedule.clone() };
         self.runs = 1;
         let mut trial = Trial::default();
         match self.bench.run(&self.setup, schedule.clone(), Recording::HashOnly) {
@@ -325,15 +352,13 @@ impl Trials<'_> {
                 let outcome = Outcome::of(&run.signals, &run.catalog);
                 trial.is_undisturbed = outcome.overlap_count() + outcome.lost_count() == 0;
                 let system = self.bench.system();
-                match judge(system, &schedule, &outcome, &mut |order, is_shifted| {
-                    self.reference(order, is_shifted)
-                }) {
+                match judge(system, &schedule, &outcome, &mut |order| self.reference(order)) {
                     Ok(judgement) => {
                         trial.causes.extend(
                             judgement.breaches.into_iter().map(|it| Cause::of_breach(it, case)),
                         );
-                        trial.masked = judgement.masked;
-                        trial.excused = judgement.excused;
+                        trial.caveats = judgement.caveats;
+                        trial.detours = judgement.detours;
                     }
                     Err(reason) => trial.undecided = Some(reason),
                 }
@@ -344,24 +369,23 @@ impl Trials<'_> {
         Trial { runs: self.runs, ..trial }
     }
 
-    fn reference(&mut self, order: &[usize], is_shifted: bool) -> Result<Arc<Outcome>, String> {
+    fn reference(&mut self, order: &SerialOrder) -> Result<Arc<Outcome>, String> {
         let run = || {
             self.runs += 1;
             let mut outcome = Err(String::new());
             (self.bench.catch)(&mut || {
-                outcome =
-                    self.bench.plan.outcome(&self.setup, self.schedule.serial(order, is_shifted));
+                outcome = self.bench.plan.outcome(&self.setup, self.schedule.serial(order));
             })?;
             outcome.map(Arc::new)
         };
-        self.references.or_insert_with((order.to_vec(), is_shifted), run).clone()
+        self.references.or_insert_with(order.clone(), run).clone()
     }
 
     /// An exception ends its run, so one that a serial order raises too leaves nothing to compare.
     fn add_exception(&mut self, case: &Case, exception: String, trial: &mut Trial) {
         let count = case.together.len();
         let mut orders = serial::orders(count).into_iter().filter(|order| order.len() == count);
-        match orders.find_map(|order| self.reference(&order, false).err()) {
+        match orders.find_map(|order| self.reference(&SerialOrder::of(&order)).err()) {
             Some(reason) => trial.undecided = Some(format!("one at a time, {reason}")),
             None => {
                 let kind = exception.split(':').next().unwrap_or_default().to_owned();

@@ -42,6 +42,7 @@ const FEATURES: &[&str] = &[
     "setups",
     "startups",
     "abandon",
+    "race_details",
 ];
 
 impl Compiler<'_> {

@@ -86,6 +86,12 @@ pub(super) fn errors(system: &Blueprint, root: Place<'_>) -> Vec<Diagnostic> {
         let span = root.field("race").field("check").span();
         errors.push(unknown("handler", check, span, handlers(system)));
     }
+    for (index, once) in system.race.settings.once.iter().enumerate() {
+        if handlers(system).all(|handler| handler != *once) {
+            let span = root.field("race").field("once").item(index).span();
+            errors.push(unknown("handler", *once, span, handlers(system)));
+        }
+    }
     if let Some(schedule) = &system.race.schedule {
         errors.extend(schedule_errors(schedule, system, root.field("schedule")));
     }
@@ -113,7 +119,7 @@ fn schedule_errors(schedule: &Schedule, system: &Blueprint, place: Place<'_>) ->
         }
     }
     let handlers: Vec<Symbol> = handlers(system).collect();
-    for point in schedule.holds.iter().chain(&schedule.crash) {
+    for point in schedule.holds.iter().chain(&schedule.late_hold).chain(&schedule.crash) {
         require("handler", point.handler, &handlers);
     }
     if let Some(operation) = schedule.refusing {

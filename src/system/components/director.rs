@@ -4,7 +4,7 @@
 //!   whenever nothing has progressed for a while, the first of these that is possible:
 //!
 //!   while an execution is held     let a job start ▸ start the next actor ▸ release the holds
-//!   otherwise                      let a job start ▸ once all is quiet, start the next actor
+//!   otherwise                      let a job start ▸ once all is quiet, skip a delay ▸ start the next actor
 //! ```
 //!
 //! A job here is any execution for a job, an event or a webhook. It waits at its start until the
@@ -14,9 +14,11 @@
 //! needs no messages. The director acts only through messages, so a trace shows each of its steps.
 
 mod board;
+mod delays;
 
 pub(crate) use board::Backlog;
 pub(super) use board::{Board, Parked, State};
+pub(super) use delays::takes_delayed_job;
 
 use super::{Ctx, gateway, model};
 use crate::{
@@ -31,6 +33,7 @@ use crate::{
     },
     vocabulary::system::ScheduleEnded,
 };
+use delays::DelayedJob;
 use std::sync::Arc;
 
 /// The start of the first actor. Consumers have joined their groups by then.
@@ -109,6 +112,7 @@ pub(crate) fn report(backlog: Backlog, ctx: &mut Ctx<'_>) {
 pub(crate) fn on_boot(ctx: &mut Ctx<'_>) {
     let Some(schedule) = schedule(ctx) else { return };
     let start = if schedule.shifted { START + SHIFT } else { START };
+    ctx.advance_wall_clocks(schedule.clock_ahead);
     ctx.run_state::<Board>().schedule = Some(schedule);
     ctx.set_timer(start, Timer::Direct);
 }
@@ -120,8 +124,9 @@ pub(crate) fn on_request(op: OpId, ctx: &mut Ctx<'_>) {
 
 pub(crate) fn on_timer(ctx: &mut Ctx<'_>) {
     let now = ctx.true_time();
+    let wall_clock = ctx.now();
     let board = ctx.run_state::<Board>();
-    let wait = match board.decide(now) {
+    let wait = match board.decide(now, wall_clock) {
         Decision::Wait(time) => time,
         Decision::Resume(executions) => {
             board.note_progress(now);
@@ -133,6 +138,11 @@ pub(crate) fn on_timer(ctx: &mut Ctx<'_>) {
         Decision::Start { actor, position, tick } => {
             board.note_progress(now);
             start(actor, position, tick, ctx);
+            STILLNESS
+        }
+        Decision::EndDelay(job) => {
+            board.note_progress(now);
+            delays::start(job, ctx);
             STILLNESS
         }
         Decision::End(tail) => {
@@ -175,12 +185,13 @@ enum Decision {
         position: usize,
         tick: u32,
     },
+    EndDelay(DelayedJob),
     /// The run ends after this time.
     End(Duration),
 }
 
 impl Board {
-    fn decide(&mut self, now: Time) -> Decision {
+    fn decide(&mut self, now: Time, wall_clock: Time) -> Decision {
         let held_until = self.held_until();
         let is_hold_over = held_until.is_some_and(|until| until <= now);
         let idle = now.saturating_since(self.progress_at);
@@ -209,14 +220,29 @@ impl Board {
             }
         }
 
+        let delayed = self.next_delayed_job();
+        if let Some(job) = delayed.filter(|job| job.due <= wall_clock) {
+            return Decision::EndDelay(job);
+        }
+
         let awaits_poll = idle < POLL_WAIT_MAX && !self.has_every_poller_polled();
         let backlog = self.backlogs.values().copied().max().unwrap_or_default();
-        match is_held {
-            true if self.has_next_racer() => self.next_actor(now),
-            true if awaits_poll || backlog == Backlog::Undelivered && idle < POLL_WAIT_MAX => wait,
-            true => self.release_holds(),
-            false if is_running || awaits_poll || backlog != Backlog::None => wait,
-            false => self.next_actor(now),
+        if is_held {
+            let is_due_soon = delayed.is_some_and(|job| job.due <= wall_clock + POLL_WAIT_MAX);
+            let expects_job = backlog == Backlog::Undelivered || is_due_soon;
+            return if self.has_next_racer() {
+                self.next_actor(now)
+            } else if awaits_poll || expects_job && idle < POLL_WAIT_MAX {
+                wait
+            } else {
+                self.release_holds()
+            };
+        }
+        match delayed {
+            _ if is_running || awaits_poll || backlog != Backlog::None => wait,
+            Some(job) if self.delays.may_jump() => Decision::EndDelay(job),
+            Some(_) => wait,
+            None => self.next_actor(now),
         }
     }
 
@@ -230,8 +256,9 @@ impl Board {
     }
 
     fn has_next_racer(&self) -> bool {
-        let Schedule { before, together, .. } = &*self.schedule();
-        self.started < before.len() + together.len()
+        let Schedule { before, together, late_hold, .. } = &*self.schedule();
+        let awaiting_late_hold = usize::from(late_hold.is_some() && !self.has_late_hold);
+        self.started + awaiting_late_hold < before.len() + together.len()
     }
 
     /// The ticks of `together` belong to one period, as those of several instances do.

@@ -57,6 +57,8 @@ use std::collections::VecDeque;
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of jobs in one response.
 const BATCH_MAX: u32 = 256;
+/// The end of a delay that the director of a schedule has taken over.
+const UNTIL_CUE: Time = Time::MAX;
 
 /// A worker's latest fetch.
 #[derive(Clone, Debug, Serialize)]
@@ -240,7 +242,9 @@ impl Queue {
         };
         let delay = batch.delay.unwrap_or(settings.delay);
         let number = self.jobs.next_number();
-        let state = if delay.is_zero() { State::Ready } else { State::Delayed(now + delay) };
+        let is_directed = !delay.is_zero() && director::takes_delayed_job(number, now + delay, ctx);
+        let due = if is_directed { UNTIL_CUE } else { now + delay };
+        let state = if delay.is_zero() { State::Ready } else { State::Delayed(due) };
         let sent = Produce { events: List::from(vec![event.clone()]), ..*batch };
         self.log(QueueRecord::Added(Box::new(Addition { sent, state, group, key })), ctx);
         if !delay.is_zero() {
@@ -251,9 +255,17 @@ impl Queue {
             let deferred = Deferred { id: event.id, delay: delay.as_nanos() };
             ctx.emit_facts(None, |facts| facts.emit_custom(&deferred));
             match settings.scheduler {
+                _ if is_directed => {}
                 Scheduler::Worker => self.schedule(number, now + delay, ctx),
                 _ => ctx.set_timer(delay, Timer::JobDue(number)),
             }
+        }
+    }
+
+    pub(crate) fn end_delay(&mut self, number: u32, ctx: &mut Ctx<'_>) {
+        if self.jobs.get(number).is_some_and(|job| job.state == State::Delayed(UNTIL_CUE)) {
+            self.log(QueueRecord::Moved(number, State::Ready), ctx);
+            self.dispatch(ctx);
         }
     }
 
@@ -436,6 +448,7 @@ impl Queue {
     /// A job that was acknowledged early is the business of its worker alone.
     pub(crate) fn backlog(&self) -> Backlog {
         let of_job = |(_, job): (u32, &jobs::Job)| match job.state {
+            State::Delayed(due) if due == UNTIL_CUE => Backlog::None,
             State::Ready | State::Delayed(_) => Backlog::Undelivered,
             State::Held { .. } => Backlog::Unfinished,
             State::Taken => Backlog::None,

@@ -10,6 +10,7 @@
 //! An instance stores nothing but its boot count. A crash loses its running handlers: callers retry,
 //! events are delivered again, and sagas are resumed from the database.
 
+mod access_log;
 mod actions;
 mod card;
 mod connections;

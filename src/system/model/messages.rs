@@ -171,6 +171,7 @@ debug_text!(Message {
     Self::Notified(session) => "Notified(session {})", rpc::id_text(*session);
     Self::Cue(Cue::Resume(task)) => "Cue(resume task {})", rpc::id_text(*task);
     Self::Cue(Cue::Tick { handler, tick }) => "Cue(tick {tick:?} of {handler:?})";
+    Self::Cue(Cue::EndDelay(job)) => "Cue(end the delay of job {job:?})";
     Self::Redis(packet) => "Redis({packet:?})";
     Self::RedisReply(packet) => "RedisReply({packet:?})";
     Self::Connect => "Connect";
@@ -203,7 +204,7 @@ impl Message {
     }
 }
 
-/// An instruction of a schedule's director to a service instance.
+/// An instruction of a schedule's director to a service instance or a queue.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Cue {
     /// The execution with this id begins or continues.
@@ -212,6 +213,8 @@ pub(crate) enum Cue {
         handler: Symbol,
         tick: u32,
     },
+    /// The queue's delayed job with this number becomes ready.
+    EndDelay(u32),
 }
 
 /// A call of a service's handler or of an external API.

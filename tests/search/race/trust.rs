@@ -80,7 +80,7 @@ fn a_limit_that_many_requests_reach_is_raced() {
     let file = Model { schema, ..BANK }.save("rich");
     let workload = r#"workload=Calls([(to: "app.act", think: "10ms", operations_max: 25)])"#;
     let found = output(&format!("splitbrain race {file} --set '{workload}'"), 1);
-    assert_says(&found, &["balance is -60 instead of 0"]);
+    assert_says(&found, &["is -60, but one at a time it is 0"]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ from ..app import values
 from ..app.models import Correction
 from ..app.state import PROCESS
 from ..patching import Function
-from ..race import effects
+from ..race import effects, responses
 from ..service import OutcomeUnknown, Refused
 from .base import Adapter
 
@@ -101,8 +101,10 @@ def _watch(module: ModuleType) -> None:
 
 def _report_and_send(send: Function, client: Any, request: Any) -> object:
     transport = type(client._transport_for_url(request.url)).__name__
+    if _OWN_TRANSPORTS.search(transport):
+        return responses.note(send(client, request))
     with effects.outermost() as is_reported:
-        if is_reported and not _OWN_TRANSPORTS.search(transport):
+        if is_reported:
             content = getattr(request, "_content", None)
             effects.report_request(request.method, str(request.url), request.headers, content)
     return send(client, request)

@@ -17,6 +17,7 @@ from . import (
     redis,
     requests,
     sqlalchemy,
+    werkzeug,
 )
 from .celery import jobs as celery_jobs
 from .celery import racing as celery_racing
@@ -47,7 +48,7 @@ def install_for_application() -> None:
 def install_for_test() -> None:
     for adapter in (
         *(psycopg, psycopg2, asyncpg, django_testing, sqlalchemy, fakeredis, celery_racing),
-        *(cachelib, requests, httpx, http_mocks, mock),
+        *(cachelib, requests, httpx, http_mocks, mock, werkzeug),
     ):
         adapter.install_for_test()
 

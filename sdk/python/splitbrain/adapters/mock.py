@@ -43,7 +43,17 @@ def _count_and_report(count: Function, mock: Any, /, *args: object, **kwargs: ob
     with effects.outermost() as is_reported:
         if is_reported:
             name = values.item_name(mock._extract_mock_name()).removeprefix("mock.")
-            effects.report_call(name, args, kwargs, is_spy=mock._mock_wraps is not None)
+            effects.report_call(name, args, kwargs, _kind_of(mock))
+
+
+def _kind_of(mock: Any) -> effects.MockKind:
+    # `effects` also covers the attributes of its mocks.
+    owner = mock
+    while owner is not None:
+        if any(owner is named for named in TEST.effect_mocks):
+            return "effect"
+        owner = owner._mock_parent
+    return "other" if mock._mock_wraps is None else "spy"
 
 
 def _hide_records() -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 from ..app.state import PROCESS
 from ..patching import Function
-from ..race import effects
+from ..race import effects, responses
 from .base import Adapter
 
 REQUESTS = Adapter("requests", "2")
@@ -29,7 +29,7 @@ def _watch(module: ModuleType) -> None:
 def _report_and_send(send: Function, session: object, /, request: Any, **options: object) -> object:
     # A test client with this host leads to the application itself.
     if urllib.parse.urlsplit(request.url).hostname == "testserver":
-        return send(session, request, **options)
+        return responses.note(send(session, request, **options))
     with effects.outermost() as is_reported:
         if is_reported:
             effects.report_request(request.method, str(request.url), request.headers, request.body)

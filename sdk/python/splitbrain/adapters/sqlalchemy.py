@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import gc
 import itertools
 import sys
 from collections.abc import Collection
 from typing import Any
 
 from ..app.state import PROCESS, StoredObject
+from ..patching import Function
 from ..race import objects, references
 from ..race.state import TEST
 from .base import Adapter
@@ -68,6 +70,11 @@ class _Loader:
 
 
 class Mapper(objects.Mapper):
+    name = "sqlalchemy"
+
+    def is_in_use(self) -> bool:
+        return "sqlalchemy.orm" in sys.modules
+
     @SQLALCHEMY.guard
     def columns(self, value: object) -> list[str]:
         state = _state(value)
@@ -89,6 +96,31 @@ class Mapper(objects.Mapper):
         # A detached object cannot load even its key.
         for session in itertools.filterfalse(_is_async, _sessions()):
             _load_expired(session)
+
+    @SQLALCHEMY.guard
+    def after_search(self) -> None:
+        """Watches the reads of all objects that have values, even of those outside any session."""
+        if not self.is_in_use():
+            return
+        state_type = SQLALCHEMY.module("sqlalchemy.orm.state").InstanceState
+        for state in [one for one in gc.get_objects() if type(one) is state_type]:
+            if state.key is not None and (instance := state.obj()) is not None:
+                row = objects.OldRow(instance, state.identity, _loaded_columns(state))
+                self.old_rows[id(instance)] = row
+
+        event = SQLALCHEMY.module("sqlalchemy.event")
+        for kind in {type(row.instance) for row in self.old_rows.values()}:
+            event.listen(kind, "refresh", self.mark_as_loaded)
+        if self.old_rows:
+            attribute = SQLALCHEMY.module("sqlalchemy.orm.attributes").InstrumentedAttribute
+            SQLALCHEMY.wrap(attribute, "__get__", self._read)
+
+    def _read(self, read: Function, attribute: Any, instance: object, owner: object) -> object:
+        # The read may load the object again.
+        value = read(attribute, instance, owner)
+        if id(instance) in self.old_rows:
+            self.note_read(instance, attribute.key)
+        return value
 
     @SQLALCHEMY.guard
     def begin_execution(self, used: Collection[object]) -> None:
@@ -115,6 +147,17 @@ class Mapper(objects.Mapper):
             for column in self.columns(instance):
                 event.listen(getattr(type(instance), column), "set", self.check_change)
         self.stale.append(instance)
+
+
+def _loaded_columns(state: Any) -> dict[str, str]:
+    """Returns the table and the column of each attribute that has a value and is no key."""
+    columns = {}
+    for name, attribute in state.mapper.column_attrs.items():
+        column = attribute.columns[0]
+        table = getattr(getattr(column, "table", None), "fullname", None)
+        if table is not None and name in state.dict and not column.primary_key:
+            columns[name] = f"{table}.{column.name}"
+    return columns
 
 
 def _load_expired(session: Any) -> None:

@@ -173,7 +173,7 @@ class Effect:
 class Request(Effect):
     """An effect that gets a `Result`. The instance sets its id and its timeout."""
 
-    optional = ("timeout",)
+    optional: ClassVar[tuple[str, ...]] = ("timeout",)
     task: int
     id: int = field(default=0, kw_only=True)
     timeout: int | None = field(default=None, kw_only=True)
@@ -201,9 +201,13 @@ class Access(Request):
     """A step that the program has performed itself. A hold delays the result."""
 
     do = "access"
+    optional = ("timeout", "key", "refused")
     store: str
     kind: AccessKind
     text: str
+    key: str | None = None
+    #: Whether a write has failed because its key exists.
+    refused: bool | None = None
 
 
 @dataclass

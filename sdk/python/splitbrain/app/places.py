@@ -14,6 +14,8 @@ from .state import PROCESS
 
 #: These only carry statements, as do the packages that adapters add.
 _CARRIERS = {*sys.stdlib_module_names, "splitbrain"}
+#: The file of code that the SDK puts into a function of the project.
+GENERATED_FILE = "<splitbrain>"
 
 
 def callers(frame: FrameType | None) -> Iterator[FrameType]:
@@ -41,17 +43,22 @@ def innermost(frames: Iterable[FrameType]) -> str | None:
 
 def innermost_line(lines: Iterable[tuple[FrameType, int]]) -> str | None:
     library = None
+    own: dict[str, str] = {}
     for frame, line in lines:
         package = frame.f_globals.get("__name__", "").partition(".")[0]
-        if package in _CARRIERS or package in PROCESS.libraries.carriers:
+        path = frame.f_code.co_filename
+        if package in _CARRIERS or package in PROCESS.libraries.carriers or path == GENERATED_FILE:
             continue
-        place = f"{short_path(frame.f_code.co_filename)}:{line}"
-        if library and frame.f_code.co_filename in PROCESS.policy.entry_points:
+        place = f"{short_path(path)}:{line}"
+        if (library or own) and path in PROCESS.policy.entry_points:
             break
-        if sources.is_project(frame.f_code.co_filename):
-            return f"{library} from {place}" if library else place
-        library = library or place
-    return library
+        if not sources.is_project(path):
+            library = library or (None if own else place)
+        elif not own or "middleware" not in place:  # It surrounds every view.
+            own.setdefault(path, place)
+            if len(own) == PROCESS.policy.project_files:
+                break
+    return " from ".join(filter(None, [library, *own.values()])) or None
 
 
 @functools.cache

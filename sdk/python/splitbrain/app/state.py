@@ -38,6 +38,8 @@ class Policy:
     shared_stores: set[str] = dataclasses.field(default_factory=set)
     #: The files that only start the application, such as a test. A library's place omits them.
     entry_points: set[str] = dataclasses.field(default_factory=set)
+    #: The number of the project's files that a place names. The innermost may be a base class.
+    project_files: int = 1
 
 
 @dataclasses.dataclass

@@ -17,6 +17,7 @@ SCENARIO = "race.ron"
 EXTENSIONS_VARIABLE = "SPLITBRAIN_EXTENSIONS"
 
 Runner = Literal["pytest", "unittest"]
+MapperName = Literal["django", "sqlalchemy"]
 
 
 def setting(runner: Runner, name: str) -> str:
@@ -99,11 +100,13 @@ class Folder:
         """Returns the number of runs that have started."""
         return int(self._read("runs") or 0)
 
-    def note_uncompared_mock(self, name: str) -> None:
-        self._write(f"{name}.mock", "")
+    def note_mapper(self, name: MapperName | None) -> None:
+        self._write("mapper.json", json.dumps(name))
 
-    def uncompared_mocks(self) -> list[str]:
-        return [name.removesuffix(".mock") for name in self._names(".mock")]
+    def mapper(self) -> MapperName | None:
+        """Returns the object-relational mapper that the project uses."""
+        name: MapperName | None = json.loads(self._read("mapper.json") or "null")
+        return name
 
     def note_real_write(self, path: str) -> None:
         """Takes a file that a run changes, and that outlives the run."""

@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from .command import Result, join
-from .exchange import Runner, setting
+from .exchange import MapperName, Runner, setting
+from .repairs import repair_of
 from .reports import Finding, Race
 
 _WIDTH = 100
@@ -41,20 +42,43 @@ def _listed(items: Sequence[str], separator: str = ", ") -> str:
     return separator.join([*items[:_LISTED_MAX], *more])
 
 
-def _finding(finding: Finding) -> str:
-    label = "warning" if finding["severity"] == "warning" else "VIOLATED"
-    lines = [_paragraph(label, f"{finding['property']}: {finding['message']}")]
-    if "/" in finding["schedule"]:
-        lines.append(_paragraph("actors", "; ".join(finding["actors"])))
-    lines += [f"  {step}" for step in finding["story"]]
+def _headline(finding: Finding) -> str:
+    """A pattern says more than the name of the property, so it comes first."""
+    if finding.get("target") is None:
+        return f"{finding['property']}: {finding['message']}"
+    return f"{finding['message']} [{finding['property']}]"
+
+
+def _acceptances(finding: Finding) -> list[str]:
     # What a crash leaves must not be ignored, because that would hide races too.
-    acceptance = finding["accepted_by"] if finding["property"] != "all_or_nothing" else None
-    for parameter, names in (acceptance or {}).items():
-        argument = f"{parameter}={json.dumps(names, ensure_ascii=False)}"
+    if finding["property"] == "all_or_nothing":
+        return []
+    settings = (finding["accepted_by"] or {}).items()
+    return [f"{name}={json.dumps(values, ensure_ascii=False)}" for name, values in settings]
+
+
+def _schedule(findings: Sequence[Finding], mapper: MapperName | None) -> str:
+    """Tells the findings of one schedule as one, with the story of the worst."""
+    worst, *others = findings
+    lines = [
+        _paragraph("warning" if worst["severity"] == "warning" else "VIOLATED", _headline(worst))
+    ]
+    lines += [
+        _paragraph("also", one) for one in [*worst.get("further", []), *map(_headline, others)]
+    ]
+    if "/" in worst["schedule"]:
+        lines.append(_paragraph("actors", "; ".join(worst["actors"])))
+    lines += [f"  {step}" for step in worst["story"]]
+
+    if (repair := repair_of(worst, mapper)) is not None:
+        lines.append(_paragraph("repair", f"usually: {repair}"))
+    for argument in (one for finding in findings for one in _acceptances(finding)):
         lines.append(_paragraph("accept", f"if this is intended, add {argument}"))
-    page = Path(finding["report"]).as_uri() if finding["report"] else _NO_PAGE
-    lines.append(f"{'report':{_LABEL_WIDTH}}{page}")
-    lines.append(f"{'again':{_LABEL_WIDTH}}{finding['command']}")
+    if worst["report"] is not None:
+        lines.append(f"{'report':{_LABEL_WIDTH}}{Path(worst['report']).as_uri()}")
+    elif worst["severity"] != "warning":
+        lines.append(f"{'report':{_LABEL_WIDTH}}{_NO_PAGE}")
+    lines.append(f"{'again':{_LABEL_WIDTH}}{worst['command']}")
     return "\n".join(lines)
 
 
@@ -70,20 +94,25 @@ def _tried(report: Race) -> str:
 class Wording:
     result: Result
     runner: Runner
-    uncompared_mocks: Sequence[str] = ()
+    mapper: MapperName | None = None
     lost_threads: Sequence[str] = ()
 
     def summary(self) -> str:
+        """Returns what a pass covers, and its warnings."""
         report = self.result.races[0]
-        return "\n".join([f"no race in {_tried(report)}", *self._limits(report)])
+        lines = [f"no race in {_tried(report)}", *self._limits(report)]
+        if uncompared := report.get("uncompared"):
+            lines.append(_paragraph("unchecked", _listed(uncompared, "; ")))
+        if report["findings"]:
+            advice = '`crashes="fail"` fails the test, "off" tries none'
+            lines.append(_paragraph("crashes", f"a crash leaves work half done; {advice}"))
+        return join("\n".join(lines), *self._findings(report))
 
-    def warnings(self) -> list[str]:
-        """Returns the findings after crashes, and the warnings of the program."""
-        head = 'a crash leaves work half done; `crashes="fail"` fails the test, "off" tries none'
-        return [
-            *(f"{head}\n{_finding(finding)}" for finding in self.result.races[0]["findings"]),
-            *self.result.messages("warning"),
-        ]
+    def _findings(self, report: Race) -> list[str]:
+        by_schedule: dict[str, list[Finding]] = {}
+        for finding in [*report["findings"], *report.get("warnings", [])]:
+            by_schedule.setdefault(finding["schedule"], []).append(finding)
+        return [_schedule(findings, self.mapper) for findings in by_schedule.values()]
 
     def failure(self) -> str:
         stderr = self.result.stderr
@@ -98,7 +127,7 @@ class Wording:
         if "error: " not in stderr:
             stderr = ""
             lines += [_paragraph("warning", text) for text in self.result.messages("warning")]
-        return join(stderr, *map(_finding, report["findings"]), "\n".join(lines))
+        return join(stderr, *self._findings(report), "\n".join(lines))
 
     def _doubts(self, report: Race) -> list[str]:
         doubts = [_paragraph("undecided", doubt) for doubt in report["doubts"][:_LISTED_MAX]]
@@ -111,8 +140,7 @@ class Wording:
         return doubts
 
     def _limits(self, report: Race) -> list[str]:
-        """Returns the lines that say what was not tried or not compared."""
-        mocks = _listed(self.uncompared_mocks)
+        """Returns the lines that say what was not tried, and what was accepted."""
         counts = {
             "schedule": sum(report["untried"].values()),
             "later state": report["unexamined_states"],
@@ -121,14 +149,11 @@ class Wording:
         budget = setting(self.runner, "budget")
         lines = {
             "untried": untried and f"{untried}; raise {budget} above {report['budget']}",
-            "masked": _listed(report["masked"]),
             "ignored": _listed(report["ignored"]),
             "allowed": _listed(report["allowed"], "; "),
             "excused": _listed(report["excused"]),
             "raised": _listed([f"{one}, also one at a time" for one in report["raised"]], "; "),
             "unknown": _listed(report["remarks"], "; "),
-            "left out": mocks
-            and f"the calls of these mocks, which seem to have no effect: {mocks}",
         }
         return [_paragraph(label, text) for label, text in lines.items() if text]
 

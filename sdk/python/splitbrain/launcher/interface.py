@@ -19,4 +19,6 @@ class Race(Protocol):
         allow: Iterable[str] = (),
         check: Callable[..., object] | None = None,
         crashes: Literal["warn", "fail", "off"] = "warn",
+        once: Iterable[Callable[[], object]] = (),
+        effects: Iterable[Callable[..., object]] = (),
     ) -> NoReturn: ...

@@ -77,7 +77,24 @@ class Sweep(TypedDict):
     gaps: list[Gap]
 
 
-class Finding(TypedDict):
+class Target(TypedDict):
+    """What the repair of a finding has to protect."""
+
+    is_key: bool
+    column: str | None
+    increment: int | None
+
+
+class _Explanation(TypedDict, total=False):
+    """The members of a finding that an earlier splitbrain lacks."""
+
+    further: list[str]
+    pattern: str | None
+    repair: str | None
+    target: Target | None
+
+
+class Finding(_Explanation):
     property: str
     severity: str
     message: str
@@ -91,7 +108,15 @@ class Finding(TypedDict):
     command: str
 
 
-class Race(TypedDict):
+class _Caveats(TypedDict, total=False):
+    """The members of a search's result that an earlier splitbrain lacks."""
+
+    warnings: list[Finding]
+    uncompared: list[str]
+    stale_reads: list[str]
+
+
+class Race(_Caveats):
     findings: list[Finding]
     runs: int
     budget: int
@@ -99,7 +124,6 @@ class Race(TypedDict):
     tried: dict[str, int]
     untried: dict[str, int]
     unexamined_states: int
-    masked: list[str]
     ignored: list[str]
     allowed: list[str]
     excused: list[str]

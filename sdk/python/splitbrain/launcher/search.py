@@ -6,6 +6,7 @@ import contextlib
 import ctypes
 import dataclasses
 import functools
+import itertools
 import multiprocessing
 import os
 import select
@@ -64,8 +65,9 @@ class Options:
 @dataclasses.dataclass(frozen=True)
 class Outcome:
     kind: Literal["passed", "skip", "xfail"] | FailureKind
-    #: For a pass, what it covers.
+    #: For a pass, what it covers and what it suspects.
     message: str
+    #: Those of the program, which say that a part of it was not tested.
     warnings: list[str] = dataclasses.field(default_factory=list)
     notes: list[str] = dataclasses.field(default_factory=list)
 
@@ -184,9 +186,9 @@ class Search:
         runner, notes = self.description.runner, result.messages("note")
         if runner == "unittest":
             self._repeat_with_variable(result)
-        wording = findings.Wording(result, runner, folder.uncompared_mocks(), folder.lost_threads())
+        wording = findings.Wording(result, runner, folder.mapper(), folder.lost_threads())
         if result.has_passed:
-            return Outcome("passed", wording.summary(), wording.warnings(), notes)
+            return Outcome("passed", wording.summary(), result.messages("warning"), notes)
 
         # Both make splitbrain report a failure that says nothing about a race.
         if stacks := folder.stacks():
@@ -194,11 +196,18 @@ class Search:
         if paths := folder.reread_files():
             message = command.join(findings.real_files(paths), wording.failure())
             return Outcome("error", message, notes=notes)
-        return Outcome(result.failure_kind(), wording.failure(), notes=notes)
+        kind = result.failure_kind()
+        # A fixture's object is a mistake in the test, and not a lack of runs.
+        if kind == "inconclusive" and result.races[0].get("stale_reads"):
+            kind = "error"
+        return Outcome(kind, wording.failure(), notes=notes)
 
     def _repeat_with_variable(self, result: Result) -> None:
         """Splitbrain writes the command of a finding with an option that only pytest has."""
-        for finding in (one for race in result.races for one in race["findings"]):
+        lists = (
+            one for race in result.races for one in (race["findings"], race.get("warnings", []))
+        )
+        for finding in itertools.chain.from_iterable(lists):
             variable = f"SPLITBRAIN_SCHEDULE={shlex.quote(finding['schedule'])}"
             written, right = finding["command"], f"{variable} {shlex.join(self.test_command)}"
             finding["command"] = right

@@ -52,6 +52,7 @@ def execute(cache: Cache, command: Command, perform: Callable[[], object]) -> ob
 
     shown = command.arguments[: 2 if command.name == "set" else 1]
     text = f"ran cache.{command.name}({', '.join(map(_brief, shown))})"
+    result = None
     try:
         result = perform()
         if command.name not in ("set", "clear"):
@@ -63,7 +64,13 @@ def execute(cache: Cache, command: Command, perform: Callable[[], object]) -> ob
             files.write_shared(file, pickle.dumps(cache.state()))
         if TEST.observed is not None:
             _report_changes(before, cache.entries())
-            host.access("cache", "write" if command.is_write else "read", text)
+            host.access(
+                "cache",
+                "write" if command.is_write else "read",
+                text,
+                key=next((values.key_name(str(one)) for one in command.arguments[:1]), None),
+                is_refused=command.name == "add" and not result,
+            )
 
 
 def _brief(value: object) -> str:

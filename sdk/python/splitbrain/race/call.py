@@ -11,16 +11,17 @@ import linecache
 import re
 import sys
 from collections.abc import Callable, Iterable
-from types import FrameType
+from types import FrameType, FunctionType
 from typing import Any, NoReturn
 
 from .. import sources
-from ..app import places
+from ..app import places, values
 from ..app.redis import links
 from ..app.scheduler import SCHEDULER, deadline_after
-from . import databases, executions, freezing, objects, resources, scenario, sqlite
+from ..isolation import Sandbox
+from . import databases, executions, freezing, functions, objects, resources, scenario, sqlite
 from .checking import Check
-from .host import reject
+from .host import has_details, reject
 from .state import TEST
 
 ACTORS_MAX = 12
@@ -38,6 +39,8 @@ class Race:
         allow: Iterable[str] = (),
         check: Callable[..., object] | None = None,
         crashes: str = "warn",
+        once: Iterable[Callable[[], object]] = (),
+        effects: Iterable[Callable[..., object]] = (),
     ) -> NoReturn:
         self._check_position(sys._getframe(1))
         named = _name(actors)
@@ -51,6 +54,8 @@ class Race:
             crashes,
             check is not None,
             links.prepare(),
+            _names_of_single_actors(once, named),
+            elapsed_nanoseconds=0,
         )
         final_check = None if check is None else Check(check)
 
@@ -60,7 +65,10 @@ class Race:
         for prepare in TEST.libraries.before_freezing:
             prepare()
         loaded = objects.Loaded(named, check)
+        _watch_effects(effects)
         TEST.host.listener.save_settings()
+        if has_details():
+            settings.elapsed_nanoseconds = Sandbox.current.uptime
         TEST.is_frozen = True
         sqlite.watch_open_connections(gc.get_objects())
         snapshot = resources.Snapshot(gc.get_objects())
@@ -68,6 +76,7 @@ class Race:
         title = TEST.description.names[-1]
         TEST.folder.write_scenario(scenario.write(title, named, jobs, settings))
         TEST.folder.note_lost_threads(snapshot.lost)
+        TEST.folder.note_mapper(objects.mapper_in_use())
         freezing.freeze(snapshot)
         executions.Executor(named, final_check, loaded, snapshot).serve()
 
@@ -113,14 +122,14 @@ def _skipped_line(frame: FrameType) -> int | None:
         return bool(node.lineno <= line <= node.end_lineno)
 
     tree = ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))
-    functions = [
+    definitions = [
         node
         for node in ast.walk(tree)
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         and node.name == frame.f_code.co_name
         and encloses(node)
     ]
-    block = functions[-1].body if functions else []
+    block = definitions[-1].body if definitions else []
     while (statement := next(filter(encloses, block), None)) is not None:
         if statement is not block[-1]:
             return block[block.index(statement) + 1].lineno
@@ -162,6 +171,34 @@ def _name(actors: tuple[Callable[[], object], ...]) -> dict[str, Callable[[], ob
             name = name if name.isidentifier() else f"lambda{number}"
             named[scenario.unique_name(name, named)] = actor
     return named
+
+
+def _callables(given: object) -> list[object]:
+    """Also takes a single one. A mock would pretend to be an empty list."""
+    return list(given) if isinstance(given, Iterable) and not callable(given) else [given]
+
+
+def _names_of_single_actors(once: object, named: dict[str, Callable[[], object]]) -> list[str]:
+    single = _callables(once)
+    if any(one not in named.values() for one in single):
+        reject("`once` takes some of the actors themselves: write `race(buy, tick, once=[tick])`")
+    return [name for name, actor in named.items() if actor in single]
+
+
+def _watch_effects(effects: object) -> None:
+    watched: list[object] = []
+    for effect in _callables(effects):
+        function = effect.__func__ if inspect.ismethod(effect) else effect
+        if values.has_base(effect, "NonCallableMock"):
+            TEST.effect_mocks.append(effect)
+        elif not isinstance(function, FunctionType):
+            reject(
+                f"`effects` has {effect!r}, and takes only mocks, and functions or methods that "
+                "are written in Python: name the function that calls it"
+            )
+        elif function not in watched:
+            watched.append(function)
+            functions.watch(function)
 
 
 def _texts(parameter: str, given: object) -> list[str]:

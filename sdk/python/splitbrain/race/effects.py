@@ -1,31 +1,44 @@
 """Reports what an actor would do outside in production: mail, HTTP requests, and calls of mocks.
 
-The project's own test doubles still answer. A request or a call that only reads is no effect.
+The project's own test doubles still answer. A request or a call that only reads is no effect. The
+name of a mock only suggests that, so a doubtful call is counted, and a surplus one gets a warning.
 """
 
 from __future__ import annotations
 
 import contextlib
-import functools
+import dis
 import json
 import re
+import sys
 import urllib.parse
 from collections.abc import Iterator, Mapping, Sequence
 from contextvars import ContextVar
+from typing import Literal
 
-from ..app import values
+from ..app import places, values
+from ..app.state import PROCESS
 from . import checking, host
 from .state import TEST
 
 _SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
-#: The names of mocks that read, wait, log, measure or create a client, and of special methods.
+#: The names of mocks that wait, log, measure or create a client, and of special methods.
 _HARMLESS = re.compile(
-    r"(^|\.)_*(get|list|fetch|retrieve|read|find|load|lookup|search|is|has|can|exists|verify"
-    r"|validate|random|log)(_\w*)?$"
+    r"(^|\.)_*log(_\w*)?$"
     r"|(^|\.)(json|raise_for_status|now|utcnow|today|time|sleep|uuid4|close|timing|__\w+)$"
     r"|(^|\.)_*(?i:log|logger|logging|statsd|metrics|tracer)\."
     r"|^(?!Create|Update|Delete)([A-Z]\w*)?(API|Api|Client|Gateway|Service|Session|Stub)$"
 )
+#: The names of mocks that probably read.
+_READ = re.compile(
+    r"(^|\.)_*(get|list|fetch|retrieve|read|find|load|lookup|search|is|has|can|exists|verify"
+    r"|validate|random)(_\w*)?$"
+)
+#: Those of them that may do more, as `load_funds` and `get_or_create` do.
+_DOUBTFUL_READ = re.compile(r"(^|\.)_*load_\w+$|_(or|and)_\w+$")
+
+#: A spy lets the real function run, and `effects` names an effect.
+MockKind = Literal["spy", "effect", "other"]
 
 _IS_REPORTING = ContextVar("is_reporting", default=False)
 
@@ -78,23 +91,46 @@ def report_request(method: str, url: str, headers: Mapping[str, str], content: o
 
 
 def report_call(
-    name: str, args: Sequence[object], kwargs: Mapping[str, object], *, is_spy: bool
+    name: str, args: Sequence[object], kwargs: Mapping[str, object], kind: MockKind
 ) -> None:
-    """Reports the call of a mock. A spy lets the real function run."""
-    if is_spy or _HARMLESS.search(name):
-        _note_uncompared(name)
+    """Reports the call of a mock."""
+    if kind != "effect" and _HARMLESS.search(name):
         return
+    is_read = _READ.search(name) is not None
+    if kind == "effect" or (kind == "other" and not is_read):
+        _report_arguments("mock", name, args, kwargs)
+    elif host.has_details() and (
+        not is_read or _DOUBTFUL_READ.search(name) or _is_result_discarded()
+    ):
+        host.emit("mock", name, {"race.counted": host.caller_place() or "an unknown line"})
 
+
+def report_function(name: str, args: Sequence[object], kwargs: Mapping[str, object]) -> None:
+    """Reports the call of a function that `effects` names."""
+    with outermost() as is_reported:
+        if is_reported:
+            _report_arguments("call", values.item_name(name), args, kwargs)
+
+
+def _report_arguments(
+    store: str, name: str, args: Sequence[object], kwargs: Mapping[str, object]
+) -> None:
     fields = values.plain({"args": args, "kwargs": kwargs})
     named = fields["kwargs"]
     shown = [*map(values.brief, fields["args"])]
     shown += [f"{key}={values.brief(one)}" for key, one in named.items()]
     headers = named["headers"] if isinstance(named.get("headers"), dict) else {}
     key = named.get("idempotency_key") or headers.get("Idempotency-Key")
-    _report("mock", name, fields, f"called {name}({', '.join(shown[:3])})", key)
+    _report(store, name, fields, f"called {name}({', '.join(shown[:3])})", key)
 
 
-@functools.cache
-def _note_uncompared(name: str) -> None:
-    if "__" not in name:
-        TEST.folder.note_uncompared_mock(name)
+def _is_result_discarded() -> bool:
+    """Returns whether the call of a mock is a statement of its own, which no plain read is."""
+    for frame in places.callers(sys._getframe()):
+        module = frame.f_globals.get("__name__", "")
+        if module not in PROCESS.libraries.mock_modules and not module.startswith("splitbrain."):
+            later = (
+                one for one in dis.get_instructions(frame.f_code) if one.offset > frame.f_lasti
+            )
+            return next((one.opname for one in later), None) == "POP_TOP"
+    return False

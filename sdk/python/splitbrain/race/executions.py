@@ -115,7 +115,10 @@ class Executor:
             if not self.loaded.reload(name, self._complete):
                 checking.record(request, checking.Answer(name, error="DoesNotExist"))
                 return _Ending(reason="not_found")
-            status, location, value = values.read_result(self._complete(self.actors[name]()))
+            TEST.last_response = None
+            result = self._complete(self.actors[name]())
+            answered = TEST.last_response if result is None else result
+            status, location, value = values.read_result(answered)
         except BaseException as error:
             checking.record(request, checking.Answer(name, error=type(error).__name__))
             raise

@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Mapping
 from typing import NoReturn
 
-from .. import debugger, guards, runtime, sources
+from .. import debugger, guards, runtime, sources, wire
 from ..app import places
 from ..app.handlers import Execution
 from ..app.instance import Instance
@@ -130,15 +130,28 @@ def printed() -> str:
     return Sandbox.current.effects._printed
 
 
+def has_details() -> bool:
+    """Returns whether splitbrain knows the fields and settings of the feature `race_details`."""
+    return "race_details" in wire.FEATURES
+
+
+def caller_place() -> str | None:
+    return places.innermost(places.callers(sys._getframe()))
+
+
 def emit(store: str, item: str | None, fields: Mapping[str, SqlValue]) -> None:
     """Reports a part of the outcome."""
     assert TEST.observed is not None, "only actors and tasks have effects"
     TEST.observed.emit(store, **fields, **{"race.item": item})
 
 
-def access(store: str, kind: AccessKind, text: str) -> None:
+def access(
+    store: str, kind: AccessKind, text: str, *, key: str | None = None, is_refused: bool = False
+) -> None:
     """Adds a step to the story. The schedule may then hold the execution, or crash it."""
     assert TEST.observed is not None, "only actors and tasks have steps"
-    place = places.innermost(places.callers(sys._getframe()))
-    text = f"{text} [{place}]" if place else text
-    TEST.host.request(Access(TEST.observed.task, store, kind, text))
+    place = caller_place()
+    request = Access(TEST.observed.task, store, kind, f"{text} [{place}]" if place else text)
+    if has_details():
+        request.key, request.refused = key, is_refused or None
+    TEST.host.request(request)

@@ -20,6 +20,8 @@ from .host import Host
 from .state import TEST
 
 _PR_SET_CHILD_SUBREAPER = 36
+#: A base model's `save`, the method that calls it, and the view.
+_PROJECT_FILES = 3
 
 
 def serve(connection: wire.Wire) -> NoReturn:
@@ -45,6 +47,7 @@ def _set_policy() -> None:
     policy.own_sockets.add(relay.address())
     policy.own_folders.add(TEST.folder.prefix)
     policy.entry_points.add(TEST.description.file)
+    policy.project_files = _PROJECT_FILES
     for command in TEST.description.commands:
         commands.declare(command, None, 0)
 

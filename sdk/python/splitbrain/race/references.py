@@ -92,7 +92,7 @@ def _used_part(value: object, use: _Use) -> tuple[object, str | None]:
     return value, use.attributes[depth] if is_passed_on else None
 
 
-def _is_identifier(value: object, attribute: str | None) -> bool:
+def is_identifier(value: object, attribute: str | None) -> bool:
     """A test's `item.pk` or `token.key` is what a client sends, and must not follow the row."""
     if attribute is None or not (names := columns(value)) or attribute not in (*names, "pk"):
         return False
@@ -119,7 +119,7 @@ def _variables(
         else:
             continue
         value, attribute = _used_part(value, use)
-        if not (skips_identifiers and _is_identifier(value, attribute)):
+        if not (skips_identifiers and is_identifier(value, attribute)):
             yield value
 
 

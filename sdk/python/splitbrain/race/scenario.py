@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+import math
 import re
 from collections.abc import Collection, Container, Iterable, Mapping
 
@@ -14,7 +15,7 @@ CHECK = "test.check"
 QUEUES = {False: "celery", True: "celery_late"}
 
 #: The effects and stores that `ignore` can name.
-_STORES = ("cache", "http", "mail", "mock")
+_STORES = ("cache", "call", "http", "mail", "mock", "stale")
 #: The number of actors that overlap, at most. All others may run before them.
 _TOGETHER_MAX = 3
 _NAME_LENGTH_MAX = 48
@@ -27,6 +28,10 @@ class Settings:
     crashes: str
     has_check: bool
     has_redis: bool
+    #: The actors that run only once.
+    once: list[str]
+    #: The time that the fixtures have taken.
+    elapsed_nanoseconds: int
 
 
 def unique_name(name: str, taken: Container[str]) -> str:
@@ -79,6 +84,12 @@ def write(
         for is_late, queue in QUEUES.items()
         if queue in jobs
     )
+    # An earlier splitbrain lacks these settings.
+    more = ""
+    if settings.once:
+        more += f"\n            once: {_list(f'{ACTORS}.{name}' for name in settings.once)},"
+    if settings.elapsed_nanoseconds:
+        more += f'\n            elapsed: "{math.ceil(settings.elapsed_nanoseconds / 1e6)}ms",'
     return f"""Scenario(
     title: {_quote(title)},
     protocol: System(
@@ -91,7 +102,7 @@ def write(
             ignore: {_list(settings.ignore)},
             allow: {_list(settings.allow)},
             crashes: {settings.crashes.title()},
-            check: {_quote(CHECK) if settings.has_check else None},
+            check: {_quote(CHECK) if settings.has_check else None},{more}
         ),
     ),
     workload: Requests([{calls}

@@ -1,72 +1,46 @@
-//! Compares the rows, effects and reads of two outcomes.
+//! Compares the rows, effects and answers of two outcomes.
 //!
 //! ```text
-//!   Outcome ──drop the ignored──▶ mask the generated ──▶ a multiset of items ──▶ Difference
+//!   Outcome ──drop the ignored──▶ parts ──mask the generated──▶ a multiset of items ──▶ Difference
 //! ```
 //!
-//! A cache may lose any entry, so only an entry that the reference does not have is a difference.
+//! A cache may lose any entry, so a copy that is missing is no difference.
 //!
 //! A model's call carries all fields of its handler, including those that only hold what it has read.
 //! So only some fields of its effects count. A program chooses the fields of its calls, and all count.
 
+mod difference;
 mod masks;
+mod value;
+
+pub(super) use difference::{Contrast, Difference};
+pub(super) use value::clipped;
 
 use super::outcome::{Execution, Outcome, Role, Values, WrittenRow};
 use crate::{
-    base::{order::Order as _, symbol::Symbol, text::plural::plural},
+    base::{order::Order as _, symbol::Symbol},
     blueprint::{Blueprint, events::EventKind},
     checkers::prelude::*,
     sql::ColumnReference,
-    vocabulary::sentences::describe_event,
 };
-use masks::{MASK, shown};
+use difference::differing_fields;
+use masks::Mask;
 use std::collections::{BTreeMap, BTreeSet};
+use value::Compared;
 
 /// Django writes these tables on the side of many requests.
 pub(crate) const IGNORED_BY_DEFAULT: [&str; 2] = ["django_session", "django_admin_log"];
-
-/// The number of values that a description gives of a row, and the length of each.
-const VALUES_SHOWN_MAX: usize = 4;
-const VALUE_CHARS_MAX: usize = 40;
 
 /// The rules by which the outcomes of one set of requests are compared.
 pub(crate) struct Comparison<'a> {
     system: &'a Blueprint,
     references: Vec<ColumnReference>,
-    /// Names such as `orders.id`.
-    pub(crate) masked: BTreeSet<String>,
-    /// Those of them whose values are no times, or differ even in their dates.
-    undated: BTreeSet<String>,
+    /// By names such as `orders.id`.
+    masks: BTreeMap<String, Mask>,
     /// The names that are ignored besides those of the scenario.
     ignored: BTreeSet<String>,
     /// The entries of a cache whose keys are not generated, once some masks are known.
     stable_entries: Option<BTreeSet<&'static str>>,
-}
-
-/// One way in which an outcome differs from a reference.
-pub(crate) struct Difference {
-    /// The table, effect or handler.
-    pub(super) source: &'static str,
-    /// The differing columns or fields. It is empty if a whole item is extra or missing.
-    pub(super) fields: Vec<String>,
-    /// A clause, such as `accounts (id 1): balance is -20 instead of 40`.
-    pub(crate) text: String,
-    /// The events of the outcome that have led to it.
-    pub(super) signals: Vec<Signal>,
-}
-
-/// A part of an outcome.
-#[derive(Clone)]
-struct Item<'o> {
-    source: &'static str,
-    kind: Kind,
-    /// `None` for a deleted row.
-    values: Option<Values>,
-    /// The values of a row at the start.
-    first: Option<Values>,
-    /// The values without masks, to name it by.
-    unmasked: &'o Values,
-    signals: &'o [Signal],
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,23 +51,77 @@ enum Kind {
     Effect,
     Entry,
     /// What this request has answered.
-    Read(u32),
+    Answer(u32),
+}
+
+/// A row, an effect, an entry or an answer of an outcome.
+#[derive(Clone)]
+struct Part<'o> {
+    source: &'static str,
+    kind: Kind,
+    /// The values of a row at the start.
+    first: Option<&'o Values>,
+    /// `None` for a deleted row.
+    last: Option<&'o Values>,
+    row: Option<&'o WrittenRow>,
+    /// Never empty.
+    signals: Vec<Signal>,
+}
+
+/// A part, with its values as they are compared.
+#[derive(Clone)]
+struct Item<'o> {
+    part: Part<'o>,
+    first: Option<Compared>,
+    values: Option<Compared>,
+}
+
+impl<'o> Part<'o> {
+    fn of_row(source: &'static str, id: &str, row: &'o WrittenRow) -> Self {
+        Self {
+            source,
+            kind: if row.first.is_some() { Kind::FirstRow(id.to_owned()) } else { Kind::NewRow },
+            first: row.first.as_ref(),
+            last: row.last(),
+            row: Some(row),
+            signals: row.writes.iter().map(|write| write.signal).collect(),
+        }
+    }
+
+    fn of_event(source: &'static str, kind: Kind, values: &'o Values, signal: Signal) -> Self {
+        Self { source, kind, first: None, last: Some(values), row: None, signals: vec![signal] }
+    }
+
+    /// Returns the values to name it by. A row that was inserted and deleted has none.
+    fn values(&self) -> Option<&'o Values> {
+        self.last.or(self.first)
+    }
+
+    /// Returns the time at which a field got its last value.
+    fn written_at(&self, field: &str) -> Time {
+        let change = self.row.and_then(|row| row.changes_of(field).last());
+        change.map_or(self.signals[0].at, |write| write.signal.at)
+    }
 }
 
 impl Item<'_> {
+    fn is_version_of(&self, other: &Self) -> bool {
+        self.part.source == other.part.source && self.part.kind == other.part.kind
+    }
+
     fn equals(&self, other: &Self) -> bool {
-        (self.source, &self.kind, &self.values) == (other.source, &other.kind, &other.values)
+        self.is_version_of(other) && self.values == other.values
+    }
+
+    fn count_in(&self, items: &[Self]) -> usize {
+        items.iter().filter(|item| item.equals(self)).count()
     }
 }
 
-impl Difference {
-    /// Returns the names by which `ignore` would hide it.
-    pub(super) fn names(&self) -> Vec<String> {
-        match self.fields.is_empty() {
-            true => vec![self.source.to_owned()],
-            false => self.fields.iter().map(|field| format!("{}.{field}", self.source)).collect(),
-        }
-    }
+/// Removes the first item that equals this one. Returns whether there was one.
+fn remove_equal<'o>(items: &mut Vec<Item<'o>>, item: &Item<'o>) -> bool {
+    let index = items.iter().position(|other| other.equals(item));
+    index.map(|index| items.remove(index)).is_some()
 }
 
 impl<'a> Comparison<'a> {
@@ -101,25 +129,12 @@ impl<'a> Comparison<'a> {
         let schemas = system.tables.iter().filter_map(|database| database.schema.as_deref());
         let references = schemas.flat_map(crate::sql::Schema::column_references).collect();
         let ignored = IGNORED_BY_DEFAULT.map(str::to_owned).into_iter().collect();
-        Self {
-            system,
-            references,
-            masked: BTreeSet::new(),
-            undated: BTreeSet::new(),
-            ignored,
-            stable_entries: None,
-        }
+        Self { system, references, masks: BTreeMap::new(), ignored, stable_entries: None }
     }
 
     /// Ignores the columns and fields that only one of two versions of a system has.
     pub(crate) fn ignore_unshared(&mut self, one: &Outcome, other: &Outcome) {
-        let [one, other] = [one, other].map(|outcome| {
-            let mut fields = BTreeMap::<&str, BTreeSet<String>>::new();
-            for item in self.all_items(outcome) {
-                fields.entry(item.source).or_default().extend(item.unmasked.keys().cloned());
-            }
-            fields
-        });
+        let (one, other) = (self.fields_by_source(one), self.fields_by_source(other));
         for (source, own) in &one {
             let unshared =
                 other.get(source).into_iter().flat_map(|it| it.symmetric_difference(own));
@@ -127,117 +142,134 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns the ways in which an outcome differs from a reference. A read counts only if both
-    /// have it.
+    fn fields_by_source(&self, outcome: &Outcome) -> BTreeMap<&'static str, BTreeSet<String>> {
+        let mut fields = BTreeMap::<&str, BTreeSet<String>>::new();
+        for part in self.parts(outcome) {
+            let names = part.values().into_iter().flat_map(Values::keys);
+            fields.entry(part.source).or_default().extend(names.cloned());
+        }
+        fields
+    }
+
+    /// Returns the ways in which an outcome differs from a reference, the most telling first. An
+    /// answer counts only if both have it.
     pub(crate) fn differences(&self, outcome: &Outcome, reference: &Outcome) -> Vec<Difference> {
-        let [mut all, mut all_expected] = [outcome, reference].map(|it| self.items(it));
+        let mut all = self.items(outcome);
+        let mut all_expected = self.items(reference);
         self.drop_scratch_fields(outcome, all.iter_mut().chain(&mut all_expected).collect());
-        let count_in =
-            |items: &[Item<'_>], item: &Item<'_>| items.iter().filter(|it| it.equals(item)).count();
 
         let mut missing = all_expected.clone();
         let mut extra = all.clone();
-        extra.retain(|item| {
-            let partner = missing.iter().position(|expected| expected.equals(item));
-            partner.map(|index| missing.remove(index)).is_none()
-        });
+        extra.retain(|item| !remove_equal(&mut missing, item));
+        extra.retain(|item| !is_dropped_copy(item, outcome, reference));
+        missing.retain(|item| !may_be_missing(item, outcome, reference));
 
         let mut differences = Vec::new();
         for item in &extra {
-            let is_repetition = 0 < count_in(&all_expected, item);
-            let partner = (0..missing.len())
-                .filter(|index| !is_repetition && self.may_pair(item, &missing[*index]))
-                .min_by_key(|index| {
-                    differing_fields(item.values.as_ref(), missing[*index].values.as_ref()).len()
-                });
-            let partner = partner.map(|index| missing.remove(index));
-            differences.extend(match (&item.kind, partner) {
+            let found = item.values.as_ref();
+            let partner = self.closest(item, &missing).map(|index| missing.remove(index));
+            let partner = partner.or_else(|| replaced_entry(item, &all_expected));
+            match (&item.part.kind, partner) {
                 (_, Some(expected)) => {
-                    Some(self.changed(item, item.values.as_ref(), expected.values.as_ref()))
+                    differences.push(self.changed(item, found, expected.values.as_ref()));
                 }
                 (Kind::FirstRow(_), None) => {
-                    Some(self.changed(item, item.values.as_ref(), item.first.as_ref()))
+                    differences.push(self.changed(item, found, item.first.as_ref()));
                 }
-                (Kind::Read(_), None) => None,
-                (_, None) => Some(Self::miscounted(item, &all, count_in(&all_expected, item))),
-            });
+                (Kind::Answer(_), None) => {}
+                (_, None) => {
+                    differences.push(self.miscounted(item, &all, item.count_in(&all_expected)));
+                }
+            }
         }
         for item in &missing {
-            differences.extend(match item.kind {
+            match item.part.kind {
                 Kind::FirstRow(_) => {
                     let unchanged = self.changed(item, item.first.as_ref(), item.values.as_ref());
-                    Some(Difference { signals: Vec::new(), ..unchanged })
+                    differences.push(Difference { signals: Vec::new(), ..unchanged });
                 }
-                Kind::Read(_) => None,
-                Kind::Entry if 0 < outcome.lost_count() || !reference.is_original(item.source) => {
-                    None
-                }
-                _ => Some(Self::miscounted(item, &all, count_in(&all_expected, item))),
-            });
+                Kind::Answer(_) => {}
+                _ => differences.push(self.miscounted(item, &all, item.count_in(&all_expected))),
+            }
         }
+
         differences.dedup_by(|one, other| one.text == other.text);
         // A wrong value says more about its cause than a wrong number of rows does.
-        differences.order_by_key(|difference| difference.fields.is_empty());
+        differences.order_by_key(|it| (it.is_of_answer(), it.fields.is_empty()));
         differences
+    }
+
+    /// Returns the index of the candidate that is most likely another version of an item.
+    fn closest(&self, item: &Item<'_>, candidates: &[Item<'_>]) -> Option<usize> {
+        let pairs = candidates.iter().enumerate().filter(|(_, other)| self.may_pair(item, other));
+        let closest = pairs.min_by_key(|(_, other)| {
+            differing_fields(item.values.as_ref(), other.values.as_ref()).len()
+        });
+        closest.map(|(index, _)| index)
+    }
+
+    /// Returns whether two unequal items are versions of one row, effect or answer.
+    fn may_pair<'o>(&self, item: &Item<'o>, other: &Item<'o>) -> bool {
+        let agrees = |column: &Symbol| {
+            let own = item.values.as_ref().and_then(|values| values.get(column.as_str()));
+            own == other.values.as_ref().and_then(|values| values.get(column.as_str()))
+        };
+        item.is_version_of(other)
+            && (item.part.kind != Kind::NewRow
+                || self.key_columns(item.part.source).iter().all(agrees))
     }
 
     /// Returns whether a request has changed a row or had an effect that is not ignored.
     pub(super) fn has_changes(&self, outcome: &Outcome, request: u32) -> bool {
-        outcome.changes.iter().any(|(own, source)| *own == request && !self.is_ignored(source))
+        outcome.changes_of(request).any(|source| !self.is_ignored(source))
     }
 
     /// Returns the fields of an execution's answer, as they are compared.
-    pub(super) fn result(&self, outcome: &Outcome, execution: &Execution) -> Option<Values> {
-        Some(self.comparable(outcome, execution.handler, &execution.end.as_ref()?.fields, None, 0))
+    pub(super) fn result(&self, outcome: &Outcome, execution: &Execution) -> Option<Compared> {
+        let end = execution.end.as_ref()?;
+        let kind = Kind::Answer(execution.request?);
+        let part = Part::of_event(execution.handler, kind, &end.fields, end.signal);
+        Some(self.compared(outcome, &part, &end.fields))
     }
 
     /// Leaves a model's effects with their operation's `parameters`, and with the fields of requests
     /// that all effects of that name have. A timer that completes a request may lack some. Without
     /// `parameters`, the computed fields count like those of requests.
     fn drop_scratch_fields(&self, outcome: &Outcome, mut items: Vec<&mut Item<'_>>) {
-        items.retain(|item| item.kind == Kind::Effect && !self.system.code.has_program());
+        items.retain(|item| item.part.kind == Kind::Effect && !self.system.code.has_program());
         let requests = outcome.executions.iter().filter(|it| it.role == Role::Request);
         let sent: BTreeSet<&str> =
             requests.flat_map(|request| request.input.keys()).map(String::as_str).collect();
-        let parameters_of = |item: &Item<'_>| {
-            let operation = self.system.race.operation(item.source.into());
-            operation.map(|operation| &operation.parameters[..])
-        };
+
         let mut shared = BTreeMap::new();
-        for item in &items {
-            let fields = shared.entry(item.source).or_insert_with(|| {
+        for Item { part, .. } in items.iter().map(|item| &**item) {
+            let fields = shared.entry(part.source).or_insert_with(|| {
                 let mut fields = sent.clone();
-                if parameters_of(item) == Some(&[]) {
-                    for field in self.system.computed_fields() {
-                        fields.insert(field.as_str());
-                    }
+                if self.parameters_of(part.source) == Some(&[]) {
+                    fields.extend(self.system.computed_fields().iter().map(|it| it.as_str()));
                 }
                 fields
             });
-            fields.retain(|field| item.unmasked.contains_key(*field));
+            fields.retain(|field| part.last.is_some_and(|values| values.contains_key(*field)));
         }
 
         for item in items {
-            let parameters = parameters_of(item).unwrap_or_default();
-            let counts = |field: &String| {
-                shared[item.source].contains(field.as_str())
-                    || parameters.iter().any(|it| it.as_str() == field)
-            };
-            item.values.iter_mut().for_each(|values| values.retain(|field, _| counts(field)));
+            let parameters = self.parameters_of(item.part.source).unwrap_or_default();
+            let shared = &shared[item.part.source];
+            if let Some(values) = &mut item.values {
+                values.retain(|field, _| {
+                    shared.contains(field.as_str())
+                        || parameters.iter().any(|parameter| parameter.as_str() == field)
+                });
+            }
         }
     }
 
-    /// Returns whether two unequal items are versions of one row, effect or read.
-    fn may_pair(&self, item: &Item<'_>, other: &Item<'_>) -> bool {
-        let key = |item: &Item<'_>| -> Vec<Option<String>> {
-            let value = |column: Symbol| item.values.as_ref()?.get(column.as_str()).cloned();
-            self.key_columns(item.source).into_iter().map(value).collect()
-        };
-        (item.source, &item.kind) == (other.source, &other.kind)
-            && (item.kind != Kind::NewRow || key(item) == key(other))
+    fn parameters_of(&self, effect: &str) -> Option<&'a [Symbol]> {
+        self.system.race.operation(effect.into()).map(|operation| &operation.parameters[..])
     }
 
-    fn key_columns(&self, table: &str) -> Vec<Symbol> {
+    pub(super) fn key_columns(&self, table: &str) -> Vec<Symbol> {
         for database in &self.system.tables {
             if let Some(keyed) = database.keyed.iter().find(|it| it.name.as_str() == table) {
                 return vec![keyed.key];
@@ -250,75 +282,7 @@ impl<'a> Comparison<'a> {
         Vec::new()
     }
 
-    fn changed(
-        &self,
-        item: &Item<'_>,
-        found: Option<&Values>,
-        expected: Option<&Values>,
-    ) -> Difference {
-        let fields = differing_fields(found, expected);
-        let key = self.key_columns(item.source).into_iter();
-        let key =
-            key.filter_map(|column| Some((column, clipped(item.unmasked.get(column.as_str())?))));
-        let subject = match item.kind {
-            Kind::Read(request) => format!("the answer of request #{request}"),
-            _ => describe_event(item.source, key),
-        };
-        let text = match (found, expected) {
-            (None, _) => format!("{subject} is deleted instead of kept"),
-            (_, None) => format!("{subject} is kept instead of deleted"),
-            (Some(found), Some(expected)) => {
-                let clause = |field: &String| {
-                    let [found, expected] =
-                        [found, expected].map(|values| match values.get(field) {
-                            None => "NULL".to_owned(),
-                            Some(value) => shown(value),
-                        });
-                    match found == expected {
-                        true => format!("{field} has another value"),
-                        false => format!("{field} is {found} instead of {expected}"),
-                    }
-                };
-                let clauses: Vec<String> =
-                    fields.iter().take(VALUES_SHOWN_MAX).map(clause).collect();
-                format!("in {subject}, {}", clauses.join(" and "))
-            }
-        };
-        Difference { source: item.source, fields, text, signals: item.signals.to_vec() }
-    }
-
-    /// Describes a row or an effect that the outcome, whose items are `all`, has too often or too seldom.
-    fn miscounted(item: &Item<'_>, all: &[Item<'_>], expected: usize) -> Difference {
-        let equal: Vec<&Item<'_>> = all.iter().filter(|it| it.equals(item)).collect();
-        let values = item.values.iter().flatten().filter(|(_, value)| *value != MASK);
-        let values = || {
-            values.clone().filter(|(_, value)| !masks::is_time(value)).take(VALUES_SHOWN_MAX).map(
-                |(name, value)| {
-                    let arrow = if value.starts_with(MASK) { "→ " } else { "" };
-                    (name, format!("{arrow}{}", shown(value)))
-                },
-            )
-        };
-        let source = item.source;
-        let text = match item.kind {
-            Kind::Effect => {
-                let count = plural(equal.len(), "time");
-                format!("{} occurs {count} instead of {expected}", describe_event(source, values()))
-            }
-            Kind::Entry if equal.is_empty() => {
-                format!("{} is missing", describe_event(source, values()))
-            }
-            Kind::Entry => format!("{} remains", describe_event(source, values())),
-            _ => {
-                let rows = describe_event(&plural(equal.len(), "new row"), values());
-                format!("{source} has {rows} instead of {expected}")
-            }
-        };
-        let signals = equal.iter().flat_map(|it| it.signals).copied().collect();
-        Difference { source, fields: Vec::new(), text, signals }
-    }
-
-    fn is_ignored(&self, name: &str) -> bool {
+    pub(super) fn is_ignored(&self, name: &str) -> bool {
         let covers = |ignored: &String| {
             name.strip_prefix(ignored.as_str())
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
@@ -328,88 +292,69 @@ impl<'a> Comparison<'a> {
 
     /// Returns the items of an outcome, without the rows that have ended as they began.
     fn items<'o>(&self, outcome: &'o Outcome) -> Vec<Item<'o>> {
-        let mut items = self.all_items(outcome);
-        items.retain(|item| item.values != item.first);
-        items
-    }
-
-    fn all_items<'o>(&self, outcome: &'o Outcome) -> Vec<Item<'o>> {
         let mut items = Vec::new();
-        for (&(source, ref id), WrittenRow { first, last, writes }) in &outcome.rows {
-            let Some(unmasked) = last.as_ref().or(first.as_ref()) else { continue };
-            let kind = if first.is_some() { Kind::FirstRow(id.clone()) } else { Kind::NewRow };
-            let [first, values] = [first, last].map(|values| {
-                values.as_ref().map(|it| self.comparable(outcome, source, it, first.as_ref(), 0))
-            });
-            items.push(Item { source, kind, values, first, unmasked, signals: writes });
+        for part in self.parts(outcome) {
+            let first = part.first.map(|values| self.compared(outcome, &part, values));
+            let values = part.last.map(|values| self.compared(outcome, &part, values));
+            if values != first {
+                items.push(Item { part, first, values });
+            }
         }
-
-        let effects =
-            outcome.effects.iter().map(|it| (it.name, Kind::Effect, &it.values, &it.signal));
-        let requests = outcome.executions.iter().filter(|it| it.role == Role::Request);
-        let reads = requests.filter_map(|it| {
-            let end = it.end.as_ref().filter(|end| end.answer.kind == EventKind::Succeeded)?;
-            let has_result =
-                self.system.is_pure_reader(it.handler) || self.system.runs_in_program(it.handler);
-            has_result.then_some((it.handler, Kind::Read(it.request?), &end.fields, &end.signal))
-        });
-        // A crash leaves its locks and stale entries to their expiry.
-        let entries = outcome.entries.values().flatten().filter(|entry| {
-            outcome.lost_count() == 0
-                && self.stable_entries.as_ref().is_none_or(|stable| stable.contains(entry.name))
-        });
-        let entries = entries.map(|it| (it.name, Kind::Entry, &it.values, &it.signal));
-        for (source, kind, unmasked, signal) in effects.chain(reads).chain(entries) {
-            let mut values = self.comparable(outcome, source, unmasked, None, 0);
-            self.mark_stored(outcome, unmasked, &mut values);
-            let values = Some(values);
-            let signals = std::slice::from_ref(signal);
-            items.push(Item { source, kind, values, first: None, unmasked, signals });
-        }
-        items.retain(|item| !self.is_ignored(item.source));
         items
     }
 
-    /// Drops the ignored values, and masks the generated ones. `depth` counts the foreign keys that
-    /// have led here.
-    fn comparable(
-        &self,
-        outcome: &Outcome,
-        source: &str,
-        values: &Values,
-        first: Option<&Values>,
-        depth: u32,
-    ) -> Values {
-        let mut comparable = Values::new();
-        for (field, value) in values {
-            let name = format!("{source}.{field}");
-            if self.is_ignored(&name) {
-                continue;
-            }
-            let is_kept =
-                !self.masked.contains(&name) || first.and_then(|it| it.get(field)) == Some(value);
-            let value = if is_kept {
-                value.clone()
-            } else {
-                self.mask(outcome, source, field, value, depth)
-            };
-            comparable.insert(field.clone(), value);
+    /// Returns the parts of an outcome that are not ignored.
+    fn parts<'o>(&self, outcome: &'o Outcome) -> Vec<Part<'o>> {
+        let rows = outcome.rows.iter().map(|((table, id), row)| Part::of_row(table, id, row));
+        let mut parts: Vec<Part<'o>> = rows.filter(|row| row.values().is_some()).collect();
+
+        for effect in &outcome.effects {
+            parts.push(Part::of_event(effect.name, Kind::Effect, &effect.values, effect.signal));
         }
-        comparable
+
+        for execution in outcome.executions.iter().filter(|it| it.role == Role::Request) {
+            let handler = execution.handler;
+            if let (Some(end), Some(request)) = (&execution.end, execution.request)
+                && end.answer.kind == EventKind::Succeeded
+                && (self.system.is_pure_reader(handler) || self.system.runs_in_program(handler))
+            {
+                parts.push(Part::of_event(handler, Kind::Answer(request), &end.fields, end.signal));
+            }
+        }
+
+        // A crash leaves its locks and stale entries to their expiry.
+        let entries = outcome.entries.values().flatten().filter(|_| outcome.lost_count() == 0);
+        for write in entries.map(|entry| &entry.write) {
+            if self.stable_entries.as_ref().is_none_or(|stable| stable.contains(write.name)) {
+                parts.push(Part::of_event(write.name, Kind::Entry, &write.values, write.signal));
+            }
+        }
+
+        parts.retain(|part| !self.is_ignored(part.source));
+        parts
     }
 }
 
-/// Lists the fields in which two items differ. It is empty if one is a deleted row.
-fn differing_fields(one: Option<&Values>, other: Option<&Values>) -> Vec<String> {
-    let (Some(one), Some(other)) = (one, other) else { return Vec::new() };
-    let fields: BTreeSet<&String> = one.keys().chain(other.keys()).collect();
-    fields.into_iter().filter(|field| one.get(*field) != other.get(*field)).cloned().collect()
+/// Returns whether an item of the outcome only says that a key is gone, of which the reference has a copy.
+fn is_dropped_copy(item: &Item<'_>, outcome: &Outcome, reference: &Outcome) -> bool {
+    let name = item.part.source;
+    item.part.kind == Kind::Entry
+        && outcome.entry(name).is_some_and(|entry| entry.is_removed)
+        && reference.entry(name).is_some_and(|entry| reference.is_copy(entry))
 }
 
-fn clipped(value: &str) -> String {
-    let value = value.replace(['\n', '\r'], " ");
-    match value.char_indices().nth(VALUE_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &value[..end]),
-        None => value,
-    }
+/// Returns whether an item of the reference is an entry that the outcome need not have.
+fn may_be_missing(item: &Item<'_>, outcome: &Outcome, reference: &Outcome) -> bool {
+    let name = item.part.source;
+    let Some(entry) = reference.entry(name).filter(|_| item.part.kind == Kind::Entry) else {
+        return false;
+    };
+    let is_as_at_start = entry.is_unchanged && outcome.entry(name).is_none();
+    0 < outcome.lost_count() || reference.is_copy(entry) || is_as_at_start
+}
+
+/// A copy may be missing, but must not have another value. Returns the reference's version of it.
+fn replaced_entry<'o>(item: &Item<'o>, expected: &[Item<'o>]) -> Option<Item<'o>> {
+    let mut versions = expected.iter().filter(|other| other.is_version_of(item));
+    versions.find(|_| item.part.kind == Kind::Entry).cloned()
 }

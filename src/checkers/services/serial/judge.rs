@@ -6,45 +6,64 @@
 //!
 //! References are run only as they are needed, because most outcomes equal the first.
 
+mod breaches;
 mod candidates;
+mod detours;
+mod excuses;
+mod orders;
+mod suspicions;
+
+pub(crate) use detours::Detour;
+pub(crate) use orders::{orders, placements};
 
 use super::{
-    ALL_OR_NOTHING, CHECK, NO_NEW_ERRORS, SERIAL,
-    comparison::{Comparison, Difference},
-    outcome::{Answer, Execution, Outcome, Role},
+    comparison::{Comparison, Contrast, Difference},
+    explanation::Explanation,
+    outcome::{Access, Answer, Execution, Outcome, Role},
 };
 use crate::{
     base::order::Order as _,
     blueprint::{
         Blueprint,
         events::EventKind,
-        schedule::{ANSWER_SEPARATOR, Actor, Schedule},
+        schedule::{ANSWER_SEPARATOR, Actor, Schedule, SerialOrder},
     },
     checkers::prelude::*,
 };
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
-/// The number of differences that a sentence gives.
-const DIFFERENCES_MAX: usize = 3;
-/// The number of events that a witness cites.
-const CITED_MAX: usize = 4;
+/// Runs the actors of `together` one at a time. An error is a clause that says why the run has no
+/// outcome.
+pub(crate) type RunReference<'a> = dyn FnMut(&SerialOrder) -> Result<Arc<Outcome>, String> + 'a;
 
-/// Runs the actors of `together` with these indexes one at a time, perhaps shifted. An error is a
-/// clause that says why the run has no outcome.
-pub(crate) type RunReference<'a> = dyn FnMut(&[usize], bool) -> Result<Arc<Outcome>, String> + 'a;
-
-/// A violation of one property.
+/// A violation of one property, or a warning.
 #[derive(Clone, Debug)]
 pub(crate) struct Breach {
     pub(crate) property: &'static str,
+    pub(crate) damage: Damage,
+    /// That of its witness.
     pub(crate) sentence: String,
     /// The differing tables, columns and effects, or the error. Breaches that share one have the same
     /// cause.
     pub(crate) subjects: Vec<String>,
     pub(crate) acceptance: Option<Acceptance>,
+    /// A failed check has none, because it may fail without any race.
+    pub(crate) explanation: Option<Explanation>,
     /// The tables and effects that it is about.
     pub(super) sources: Vec<&'static str>,
     pub(super) cited: Vec<Signal>,
+}
+
+/// What a finding has spoiled, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Damage {
+    /// Rows or effects.
+    Data,
+    Error,
+    /// Only an answer.
+    Answer,
+    /// Nothing that is compared. It is a warning.
+    Suspected,
 }
 
 /// The setting of `race` that would accept a violation, and its values.
@@ -70,25 +89,32 @@ impl fmt::Display for Acceptance {
 /// The verdicts on one outcome.
 #[derive(Default)]
 pub(crate) struct Judgement {
-    /// Errors come first.
+    /// Errors come first. It has warnings only if it has nothing else.
     pub(crate) breaches: Vec<Breach>,
-    /// The values that had to be masked.
-    pub(crate) masked: BTreeSet<String>,
-    /// The refusals whose requests the matching order omits, such as `shop.buy (busy)`.
-    pub(crate) excused: BTreeSet<String>,
+    pub(crate) caveats: Caveats,
+    pub(crate) detours: Vec<Detour>,
 }
 
-/// Lists each order of each subset of `0..count`, the longest first, and the given order before all.
-pub(crate) fn orders(count: usize) -> Vec<Vec<usize>> {
-    let mut all = vec![Vec::new()];
-    let mut next = 0;
-    while let Some(order) = all.get(next).cloned() {
-        let unused = (0..count).filter(|actor| !order.contains(actor));
-        all.extend(unused.map(|actor| [&order[..], &[actor]].concat()));
-        next += 1;
+/// What a comparison has accepted, or could not decide.
+#[derive(Default)]
+pub(crate) struct Caveats {
+    /// The values that had to be masked.
+    pub(crate) masked: BTreeSet<String>,
+    /// What is not compared although it could hide a race, such as `the values of cards.token`.
+    pub(crate) uncompared: BTreeSet<String>,
+    /// The requests that the matching order omits, with the evidence, such as `shop.buy (409)`.
+    pub(crate) excused: BTreeSet<String>,
+    /// The columns that an actor writes, and that a program has read from an object of its set-up.
+    pub(crate) stale_reads: BTreeSet<String>,
+}
+
+impl Caveats {
+    pub(crate) fn add(&mut self, other: Self) {
+        self.masked.extend(other.masked);
+        self.uncompared.extend(other.uncompared);
+        self.excused.extend(other.excused);
+        self.stale_reads.extend(other.stale_reads);
     }
-    all.order_by_key(|order| count - order.len());
-    all
 }
 
 /// An error is the reason that there is no verdict.
@@ -98,38 +124,39 @@ pub(crate) fn judge(
     outcome: &Outcome,
     run_reference: &mut RunReference<'_>,
 ) -> Result<Judgement, String> {
-    let comparison = Comparison::new(system);
-    let excused = BTreeSet::new();
-    let mut judge = Judge { system, schedule, outcome, comparison, excused, run_reference };
+    let mut judge = Judge {
+        system,
+        schedule,
+        outcome,
+        comparison: Comparison::new(system),
+        excused: BTreeSet::new(),
+        turned_away: BTreeSet::new(),
+        run_reference,
+    };
     // A crash is itself an error, and may lose a job.
-    let error = if schedule.crash.is_none() { judge.new_error()? } else { None };
+    let has_crash = schedule.crash.is_some();
+    let error = if has_crash { None } else { judge.new_error()? };
+    let is_allowed = judge.combination().is_some_and(|it| judge.is_allowed_combination(&it));
     let difference = match outcome.is_complete {
+        true if is_allowed => None,
         true => judge.difference()?,
         false if error.is_some() => None,
         false => return Err("work remains at the end of the run".to_owned()),
     };
-    let breaches: Vec<Breach> =
-        error.into_iter().chain(difference).chain(failed_check(outcome)).collect();
+
+    let mut breaches: Vec<Breach> =
+        error.into_iter().chain(difference).chain(breaches::failed_check(outcome)).collect();
+    let mut detours = Vec::new();
     if breaches.is_empty() && 0 < outcome.cut_holds {
         return Err("a hold had to end before the other work had run; lengthen the shortest \
                     timeout or lease, or shorten that work"
             .to_owned());
     }
-    Ok(Judgement { breaches, masked: judge.comparison.masked, excused: judge.excused })
-}
-
-fn failed_check(outcome: &Outcome) -> Option<Breach> {
-    let check = outcome.executions.iter().rfind(|it| it.role == Role::Check)?;
-    let end = check.end.as_ref().filter(|end| end.answer.kind != EventKind::Succeeded)?;
-    let summary = || format!("{} {}", check.handler, end.answer);
-    Some(Breach {
-        property: CHECK,
-        sentence: end.exception.clone().unwrap_or_else(summary),
-        subjects: vec![check.handler.to_owned()],
-        acceptance: None,
-        sources: Vec::new(),
-        cited: vec![end.signal],
-    })
+    if breaches.is_empty() && !has_crash && !is_allowed {
+        breaches = judge.suspicions()?;
+        detours = judge.detours()?;
+    }
+    Ok(Judgement { breaches, caveats: judge.into_caveats(), detours })
 }
 
 struct Judge<'a, 'r> {
@@ -137,21 +164,37 @@ struct Judge<'a, 'r> {
     schedule: &'a Schedule,
     outcome: &'a Outcome,
     comparison: Comparison<'a>,
+    /// The requests that the matching order omits although they have answered: in words, and by number.
     excused: BTreeSet<String>,
+    turned_away: BTreeSet<u32>,
     run_reference: &'a mut RunReference<'r>,
 }
 
 /// How an outcome differs from one reference.
-struct Mismatch {
-    order: Vec<usize>,
-    /// The executions whose answer differs, each with a clause that says how.
-    answers: Vec<(&'static str, String, Signal)>,
+struct Mismatch<'a> {
+    order: SerialOrder,
+    reference: Arc<Outcome>,
+    answers: Vec<OtherAnswer<'a>>,
     differences: Vec<Difference>,
 }
 
+/// A request that succeeds in one run and is refused in the other, or is refused for another reason.
+struct OtherAnswer<'a> {
+    request: &'a Execution,
+    contrast: Contrast,
+}
+
+impl Mismatch<'_> {
+    /// Orders the references by how well they explain the outcome.
+    fn distance(&self) -> impl Ord + use<> {
+        let sources: BTreeSet<&str> = self.differences.iter().map(|it| it.source).collect();
+        (self.answers.len(), sources.len(), self.differences.len())
+    }
+}
+
 impl<'a> Judge<'a, '_> {
-    fn reference(&mut self, order: &[usize], is_shifted: bool) -> Result<Arc<Outcome>, String> {
-        let reference = (self.run_reference)(order, is_shifted);
+    fn reference(&mut self, order: &SerialOrder) -> Result<Arc<Outcome>, String> {
+        let reference = (self.run_reference)(order);
         let reference = reference.map_err(|reason| format!("one at a time, {reason}"))?;
         match reference.is_complete {
             true => Ok(reference),
@@ -159,15 +202,48 @@ impl<'a> Judge<'a, '_> {
         }
     }
 
-    fn full_orders(&self) -> Vec<Vec<usize>> {
+    /// Returns the run of all actors in the order of their starts.
+    fn first_reference(&mut self) -> Result<Arc<Outcome>, String> {
+        let actors: Vec<usize> = (0..self.schedule.together.len()).collect();
+        self.reference(&SerialOrder::of(&actors))
+    }
+
+    /// Lists the serial runs of these actors, with each place of their delayed jobs.
+    fn with_placements(&mut self, actors: &[usize]) -> Result<Vec<SerialOrder>, String> {
+        let plain = SerialOrder::of(actors);
+        let mut others = placements(self.schedule, actors, &*self.reference(&plain)?);
+        // A later actor may wait for the job that is put after it.
+        others.retain(|order| self.reference(order).is_ok());
+        Ok([plain].into_iter().chain(others).collect())
+    }
+
+    fn permutations(&self) -> Vec<Vec<usize>> {
         let count = self.schedule.together.len();
         orders(count).into_iter().filter(|order| order.len() == count).collect()
     }
 
+    /// Lists the serial runs that omit no actor.
+    fn full_orders(&mut self) -> Result<Vec<SerialOrder>, String> {
+        let mut orders = Vec::new();
+        for actors in self.permutations() {
+            orders.extend(self.with_placements(&actors)?);
+        }
+        Ok(orders)
+    }
+
+    fn full_references(&mut self) -> Result<Vec<Arc<Outcome>>, String> {
+        self.full_orders()?.iter().map(|order| self.reference(order)).collect()
+    }
+
     fn is_in_a_full_order(&mut self, is_in: &dyn Fn(&Outcome) -> bool) -> Result<bool, String> {
-        for order in self.full_orders() {
-            if is_in(&*self.reference(&order, false)?) {
+        for actors in self.permutations() {
+            if is_in(&*self.reference(&SerialOrder::of(&actors))?) {
                 return Ok(true);
+            }
+            for order in &self.with_placements(&actors)?[1..] {
+                if is_in(&*self.reference(order)?) {
+                    return Ok(true);
+                }
             }
         }
         Ok(false)
@@ -188,24 +264,9 @@ impl<'a> Judge<'a, '_> {
                 errors(reference)
                     .any(|(own, own_cause)| (own.handler, own_cause) == (execution.handler, cause))
             };
-            if self.is_in_a_full_order(&has_same)? {
-                continue;
+            if !self.is_in_a_full_order(&has_same)? {
+                return Ok(Some(self.error_breach(execution, cause)));
             }
-            let predicate = execution.answer().map_or("never ends".to_owned(), Answer::to_string);
-            let mut subjects = vec![format!("{}: {cause}", execution.handler)];
-            subjects.extend(execution.exception().map(str::to_owned));
-            let details = execution.exception().map(|text| format!(": {text}")).unwrap_or_default();
-            return Ok(Some(Breach {
-                property: NO_NEW_ERRORS,
-                sentence: format!(
-                    "{} {predicate}, which happens in no serial order{details}",
-                    execution.name()
-                ),
-                subjects,
-                acceptance: Some(Acceptance::allow(cause)),
-                sources: Vec::new(),
-                cited: vec![execution.end.as_ref().map_or(execution.start, |end| end.signal)],
-            }));
         }
         Ok(None)
     }
@@ -216,76 +277,117 @@ impl<'a> Judge<'a, '_> {
         self.outcome.request(number)
     }
 
-    fn learn_masks(&mut self, orders: &[Vec<usize>]) -> Result<(), String> {
+    fn learn_masks(&mut self, orders: &[SerialOrder]) -> Result<(), String> {
         for order in orders {
-            let run = self.reference(order, false)?;
-            let shifted = self.reference(order, true)?;
+            let run = self.reference(order)?;
+            let shifted = self.reference(&order.shifted())?;
             self.comparison.learn_masks(&run, &shifted);
         }
         Ok(())
     }
 
     fn difference(&mut self) -> Result<Option<Breach>, String> {
-        if self.combination().is_some_and(|combination| self.is_allowed_combination(&combination)) {
-            return Ok(None);
-        }
-
         let mut candidates = Vec::new();
-        for order in orders(self.schedule.together.len()) {
-            if self.is_candidate(&order)? {
-                if self.mismatch(&order)?.is_none() {
-                    return Ok(None);
-                }
-                candidates.push(order);
+        for actors in orders(self.schedule.together.len()) {
+            if !self.is_candidate(&actors)? {
+                continue;
             }
+            if self.mismatch(&SerialOrder::of(&actors))?.is_none() {
+                return self.accept(&actors).map(|()| None);
+            }
+            candidates.extend(self.with_placements(&actors)?);
         }
 
         self.learn_masks(&candidates)?;
         let mut mismatches = Vec::new();
         for order in &candidates {
-            let Some(mismatch) = self.mismatch(order)? else { return Ok(None) };
-            mismatches.push(mismatch);
+            match self.mismatch(order)? {
+                Some(mismatch) => mismatches.push(mismatch),
+                None => return self.accept(&order.actors).map(|()| None),
+            }
         }
-        let distance = |it: &Mismatch| {
-            let sources: BTreeSet<&str> = it.differences.iter().map(|it| it.source).collect();
-            (it.answers.len(), sources.len(), it.differences.len())
-        };
-        let closest = mismatches.into_iter().min_by_key(distance);
-        Ok(Some(self.breach(&closest.expect("the order of the actors' starts is a candidate"))))
+        let closest = mismatches.into_iter().min_by_key(Mismatch::distance);
+        let closest = closest.expect("the order of the actors' starts is a candidate");
+        let excuse = if self.schedule.crash.is_some() { None } else { self.missing_excuse()? };
+        Ok(Some(self.difference_breach(&closest, excuse)))
     }
 
-    fn mismatch(&mut self, order: &[usize]) -> Result<Option<Mismatch>, String> {
-        let reference = self.reference(order, false)?;
+    fn mismatch(&mut self, order: &SerialOrder) -> Result<Option<Mismatch<'a>>, String> {
+        let reference = self.reference(order)?;
         let mut answers = Vec::new();
-        for execution in self.outcome.executions.iter().filter(|it| it.role == Role::Request) {
-            let expected = execution.request.and_then(|number| reference.request(number)?.answer());
-            if let (Some(end), Some(expected)) = (&execution.end, expected)
-                && end.answer != *expected
-                && !end.answer.is_error()
+        for request in self.outcome.executions.iter().filter(|it| it.role == Role::Request) {
+            let expected = request.request.and_then(|number| reference.request(number)?.answer());
+            if let (Some(found), Some(expected)) = (request.answer(), expected)
+                && found != expected
+                && !found.is_error()
             {
-                let clause =
-                    format!("{} {}, whereas serially it {expected}", execution.name(), end.answer);
-                answers.push((execution.handler, clause, end.signal));
+                let (found, expected) = (found.to_string(), expected.to_string());
+                let contrast = Contrast { subject: request.name(), found, expected };
+                answers.push(OtherAnswer { request, contrast });
             }
         }
         let differences = self.comparison.differences(self.outcome, &reference);
-        if answers.is_empty() && differences.is_empty() {
-            self.excuse_omitted(order);
-            return Ok(None);
-        }
-        Ok(Some(Mismatch { order: order.to_vec(), answers, differences }))
+        let differs = !answers.is_empty() || !differences.is_empty();
+        Ok(differs.then(|| Mismatch { order: order.clone(), reference, answers, differences }))
     }
 
-    fn excuse_omitted(&mut self, order: &[usize]) {
-        for actor in (0..self.schedule.together.len()).filter(|actor| !order.contains(actor)) {
+    /// Notes the requests that the matching order omits, although they have answered.
+    fn accept(&mut self, order: &[usize]) -> Result<(), String> {
+        for actor in self.omitted_by(order) {
             if let Some(request) = self.request(actor)
-                && let Some(answer) = request.answer().filter(|answer| !answer.is_error())
+                && request.answer().is_some_and(|answer| !answer.is_error())
+                && let Some(evidence) = self.excuse(actor, request)?
             {
-                let is_refusal = answer.kind != EventKind::Succeeded;
-                let cause = if is_refusal { answer.cause() } else { "another answer" };
-                self.excused.insert(format!("{} ({cause})", request.handler));
+                self.excused.insert(format!("{} ({evidence})", request.handler));
+                self.turned_away.extend(request.request);
             }
         }
+        Ok(())
+    }
+
+    fn into_caveats(self) -> Caveats {
+        Caveats {
+            masked: self.comparison.masked().cloned().collect(),
+            uncompared: self.uncompared(),
+            stale_reads: self.stale_reads(),
+            excused: self.excused,
+        }
+    }
+
+    fn uncompared(&self) -> BTreeSet<String> {
+        let mut uncompared = BTreeSet::new();
+        for name in self.comparison.overwritten_masks(self.outcome) {
+            uncompared.insert(format!("the generated values of {name}"));
+        }
+        let calls = &self.outcome.counted_calls;
+        for call in calls.iter().filter(|call| !self.comparison.is_ignored(call.name)) {
+            if calls.iter().any(|other| other.name == call.name && other.request != call.request) {
+                uncompared.insert(format!("the arguments of {}", call.name));
+            }
+        }
+        uncompared
+    }
+
+    /// Every serial order reads the same old value too, so no comparison would show such a race.
+    fn stale_reads(&self) -> BTreeSet<String> {
+        let mut columns = BTreeSet::new();
+        for read in &self.outcome.stale_reads {
+            let Some((table, column)) = read.column.rsplit_once('.') else { continue };
+            let key_columns = self.comparison.key_columns(table);
+            for (_, row) in self.outcome.rows.iter().filter(|((own, _), _)| *own == table) {
+                let Some(first) = &row.first else { continue };
+                let key = key_columns.iter().filter_map(|it| first.get(it.as_str()).cloned());
+                let is_deleted = row.last().is_none();
+                if key.collect::<Vec<_>>().join(",") == read.key
+                    && !is_deleted
+                    && row.changes_of(column).next().is_some()
+                    && !self.comparison.is_ignored(&read.column)
+                {
+                    columns.insert(read.column.clone());
+                }
+            }
+        }
+        columns
     }
 
     /// Returns the answers of `together` as `allow` writes them, if there are several.
@@ -314,75 +416,6 @@ impl<'a> Judge<'a, '_> {
             allowed.split(ANSWER_SEPARATOR).all(|it| count(allowed, it) <= count(combination, it))
         })
     }
-
-    fn actor_name(&self, actor: usize) -> String {
-        match (self.schedule.together[actor], self.request(actor)) {
-            (_, Some(request)) => request.name(),
-            (Actor::Request(number), None) => format!("request #{number}"),
-            (Actor::Tick(handler), None) => format!("a tick of {handler}"),
-        }
-    }
-
-    fn breach(&self, Mismatch { order, answers, differences }: &Mismatch) -> Breach {
-        let all: Vec<String> =
-            (0..self.schedule.together.len()).map(|it| self.actor_name(it)).collect();
-        let (property, claim) = match (&all[..], self.schedule.crash) {
-            (_, Some(point)) => (
-                ALL_OR_NOTHING,
-                format!(
-                    "a crash in {} leaves neither all nor nothing of {}",
-                    point.handler,
-                    all.join(" and ")
-                ),
-            ),
-            ([only], None) => {
-                (SERIAL, format!("the result of {only} depends on the timing of its own work"))
-            }
-            (_, None) => {
-                (SERIAL, format!("this run matches no serial order of {}", all.join(" and ")))
-            }
-        };
-        let ordered: Vec<&str> = order.iter().map(|actor| all[*actor].as_str()).collect();
-        let reference = match ordered[..] {
-            [] => "no request at all".to_owned(),
-            [_] if all.len() == 1 => "an undisturbed run".to_owned(),
-            [only] => format!("{only} alone"),
-            [first, second] if first == second => "running one after the other".to_owned(),
-            _ => format!("running {}", ordered.join(" before ")),
-        };
-        let clauses = answers
-            .iter()
-            .map(|(_, clause, _)| clause)
-            .chain(differences.iter().map(|it| &it.text));
-        let mut shown: Vec<String> = clauses.clone().take(DIFFERENCES_MAX).cloned().collect();
-        let more = clauses.count() - shown.len();
-        shown.extend((0 < more).then(|| format!("and {more} more")));
-        let sentence = format!("{claim}. Compared with {reference}: {}", shown.join("; "));
-
-        let names: BTreeSet<String> = differences.iter().flat_map(Difference::names).collect();
-        let acceptance = Some(match self.combination().filter(|_| !answers.is_empty()) {
-            Some(combination) => Acceptance::allow(&combination),
-            None => Acceptance { setting: "ignore", values: names.iter().cloned().collect() },
-        });
-        let of_answers = answers.iter().map(|(handler, ..)| format!("the answer of {handler}"));
-        let subjects = names.into_iter().chain(of_answers).collect();
-
-        let of_differences = differences.iter().flat_map(|it| it.signals.iter().rev().take(2));
-        let ends = self
-            .outcome
-            .executions
-            .iter()
-            .rev()
-            .map(|it| it.end.as_ref().map_or(it.start, |end| end.signal));
-        let mut cited: Vec<Signal> =
-            answers.iter().map(|(.., signal)| *signal).chain(of_differences.copied()).collect();
-        cited.truncate(CITED_MAX);
-        // What is missing has no event.
-        cited.extend(ends.take(usize::from(cited.is_empty())));
-
-        let sources = differences.iter().map(|difference| difference.source).collect();
-        Breach { property, sentence, subjects, acceptance, sources, cited }
-    }
 }
 
 /// Lists the executions that have finally failed or never ended, and the refused jobs, with the cause.
@@ -401,16 +434,4 @@ fn errors(outcome: &Outcome) -> impl Iterator<Item = (&Execution, &str)> {
         };
         Some((execution, cause?))
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_given_order_comes_first_and_the_empty_one_last() {
-        assert_eq!(orders(2), [vec![0, 1], vec![1, 0], vec![0], vec![1], vec![]]);
-        assert_eq!(orders(3).len(), 6 + 6 + 3 + 1);
-        assert_eq!(orders(3)[0], [0, 1, 2]);
-    }
 }

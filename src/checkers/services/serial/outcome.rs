@@ -1,25 +1,17 @@
 //! What a run of a system did, as far as its users can tell.
 //!
 //! ```text
-//!   signals ──▶ executions, with their answers · the rows that differ from the first ones · effects
+//!   signals ──▶ executions, with their answers and accesses · the written rows · effects
 //! ```
 
+mod accesses;
+mod reader;
+
+pub(super) use accesses::Access;
+
 use crate::{
-    base::symbol::Symbol,
-    blueprint::{
-        Blueprint,
-        actions::TriggerKind,
-        architecture::ComponentKind,
-        events::{EventKind, is_data},
-        schedule::{EXCEPTION, ITEM, ORIGINAL, STORED},
-    },
+    blueprint::{Blueprint, events::EventKind},
     checkers::prelude::*,
-    engine::events::{
-        custom::DecodedValue,
-        named::{EventValue, NamedEvent},
-    },
-    sql,
-    vocabulary::system::{RowChanged, RowCommitted, ScheduleEnded},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,9 +34,16 @@ pub(crate) struct Outcome {
     /// the events of `Emit`.
     pub(super) effects: Vec<Effect>,
     /// The latest write of each entry of a program's cache or of Redis, unless that has removed it.
-    pub(super) entries: BTreeMap<&'static str, Option<Effect>>,
-    /// Each client request, with each table that it has changed and each effect that it has had.
-    pub(super) changes: BTreeSet<(u32, &'static str)>,
+    pub(super) entries: BTreeMap<&'static str, Option<Entry>>,
+    /// Each client request, with each effect that it has had, even if that was undone.
+    effect_senders: BTreeSet<(u32, &'static str)>,
+    /// The calls of a program's mocks that are not compared, but may be effects.
+    pub(super) counted_calls: Vec<Effect>,
+    pub(super) stale_reads: Vec<StaleRead>,
+    /// Those of the racing executions, in the order of their start.
+    pub(super) accesses: Vec<Access>,
+    /// One for each delayed job that the director has started.
+    pub(super) jumps: Vec<Jump>,
     /// Whether its schedule has ended with a quiet system.
     pub(crate) is_complete: bool,
     /// See [`ScheduleEnded`].
@@ -59,11 +58,20 @@ pub(crate) struct Execution {
     /// The number of the client request that caused it.
     pub(crate) request: Option<u32>,
     pub(crate) input: Values,
-    node: NodeId,
+    pub(super) node: NodeId,
+    /// `None` unless it has started during `together`.
+    pub(super) racer: Option<Racer>,
     pub(crate) start: Signal,
     pub(crate) end: Option<End>,
     /// Whether its process crashed before its end.
     pub(super) is_lost: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Racer {
+    task: u64,
+    /// Its number among the racing executions of its handler.
+    pub(super) number: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,19 +110,85 @@ pub(crate) struct Answer {
 pub(super) struct WrittenRow {
     /// `None` if the run has inserted it.
     pub(super) first: Option<Values>,
-    /// `None` if the run has deleted it.
-    pub(super) last: Option<Values>,
-    pub(super) writes: Vec<Signal>,
+    /// Never empty.
+    pub(super) writes: Vec<RowWrite>,
+}
+
+/// A committed version of a row.
+#[derive(Debug)]
+pub(super) struct RowWrite {
+    /// `None` for a deletion.
+    pub(super) values: Option<Values>,
+    pub(super) request: Option<u32>,
+    pub(super) signal: Signal,
 }
 
 #[derive(Debug)]
 pub(super) struct Effect {
     pub(super) name: &'static str,
-    request: Option<u32>,
+    pub(super) request: Option<u32>,
     pub(super) values: Values,
     pub(super) signal: Signal,
-    /// See [`ORIGINAL`].
+}
+
+/// A key of Redis or of a cache. The module `blueprint::schedule` defines its flags.
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the key")]
+pub(super) struct Entry {
+    pub(super) write: Effect,
     pub(super) is_original: bool,
+    pub(super) is_filled: bool,
+    pub(super) is_removed: bool,
+    pub(super) is_unchanged: bool,
+}
+
+/// A program has read a value that an object has held since before the run.
+#[derive(Debug)]
+pub(super) struct StaleRead {
+    /// Such as `account.credits`.
+    pub(super) column: String,
+    /// The values of the row's primary key, joined by commas.
+    pub(super) key: String,
+}
+
+/// The wall clocks have skipped the rest of a job's delay, which may be no time at all.
+#[derive(Debug)]
+pub(super) struct Jump {
+    pub(super) skipped: Duration,
+    pub(super) node: NodeId,
+    pub(super) signal: Signal,
+}
+
+impl WrittenRow {
+    /// `None` if the run has deleted it.
+    pub(super) fn last(&self) -> Option<&Values> {
+        self.writes.last()?.values.as_ref()
+    }
+
+    /// Returns the values that the write with this index has replaced.
+    pub(super) fn before(&self, write: usize) -> Option<&Values> {
+        match write.checked_sub(1) {
+            Some(previous) => self.writes[previous].values.as_ref(),
+            None => self.first.as_ref(),
+        }
+    }
+
+    /// Lists the writes that have given a column another value.
+    pub(super) fn changes_of(&self, column: &str) -> impl Iterator<Item = &RowWrite> {
+        self.writes.iter().enumerate().filter_map(move |(index, write)| {
+            let before = self.before(index).and_then(|values| values.get(column));
+            let after = write.values.as_ref().and_then(|values| values.get(column));
+            (before != after).then_some(write)
+        })
+    }
+
+    /// A request that has undone its own write has changed nothing.
+    fn is_changed_by(&self, request: u32) -> bool {
+        let is_own = |write: &RowWrite| write.request == Some(request);
+        let Some(first) = self.writes.iter().position(is_own) else { return false };
+        let last = self.writes.iter().rposition(is_own).unwrap_or(first);
+        self.before(first) != self.writes[last].values.as_ref()
+    }
 }
 
 impl Answer {
@@ -163,6 +237,11 @@ impl Execution {
         self.end.as_ref()?.exception.as_deref()
     }
 
+    /// Returns its end, or else its start.
+    pub(super) fn last_signal(&self) -> Signal {
+        self.end.as_ref().map_or(self.start, |end| end.signal)
+    }
+
     /// Names it as stories do: `withdraw #2`.
     pub(crate) fn name(&self) -> String {
         let handler = self.handler.split_once('.').map_or(self.handler, |(_, name)| name);
@@ -171,44 +250,19 @@ impl Execution {
 }
 
 impl Outcome {
-    /// `catalog` must be that of a system.
-    pub(crate) fn of(signals: &[Signal], catalog: &Catalog) -> Self {
-        let system = catalog.blueprint().expect("only a system has an outcome");
-        let outcome = Self::default();
-        let mut reader = Reader {
-            catalog,
-            system,
-            outcome,
-            row_event: None,
-            row_request: None,
-            edits: BTreeMap::new(),
-            parts: Vec::new(),
-            first_rows: BTreeMap::new(),
-        };
-        let mut decoder = FactDecoder::default();
-        for signal in signals {
-            if let SignalKind::Booted(node) = signal.what {
-                reader.outcome.lose_executions(node);
-            }
-            if let Some(value) = decoder.feed(signal).filter(|value| !value.replayed) {
-                reader.read(&value);
-            }
-        }
-
-        // A request that has undone its own write has changed nothing.
-        let changed = reader.edits.iter().filter(|(_, [before, after])| before != after);
-        reader.outcome.changes.extend(changed.map(|((request, table, _), _)| (*request, *table)));
-        reader.outcome
-    }
-
     /// Returns the execution that answers a client's request.
     pub(crate) fn request(&self, number: u32) -> Option<&Execution> {
         self.requests.get(&number).map(|index| &self.executions[*index])
     }
 
+    pub(super) fn request_index(&self, number: u32) -> Option<usize> {
+        self.requests.get(&number).copied()
+    }
+
     /// Returns the tables that it has written since this time.
     pub(crate) fn tables_written(&self, since: Time) -> impl Iterator<Item = &'static str> {
-        let is_written = move |row: &WrittenRow| row.writes.iter().any(|write| since <= write.at);
+        let is_written =
+            move |row: &WrittenRow| row.writes.iter().any(|write| since <= write.signal.at);
         self.rows.iter().filter(move |(_, row)| is_written(row)).map(|((table, _), _)| *table)
     }
 
@@ -224,9 +278,39 @@ impl Outcome {
         executions.iter().enumerate().filter(overlaps).count() as u64
     }
 
-    /// Returns whether an entry is the only place of its data.
-    pub(super) fn is_original(&self, entry: &str) -> bool {
-        self.entries.get(entry).and_then(Option::as_ref).is_some_and(|it| it.is_original)
+    /// Lists the tables that a request has changed, and its effects.
+    pub(super) fn changes_of(&self, request: u32) -> impl Iterator<Item = &'static str> {
+        let rows = self.rows.iter().filter(move |(_, row)| row.is_changed_by(request));
+        let effects = self.effect_senders.iter().filter(move |(sender, _)| *sender == request);
+        rows.map(|((table, _), _)| *table).chain(effects.map(|(_, name)| *name))
+    }
+
+    pub(super) fn entry(&self, name: &str) -> Option<&Entry> {
+        self.entries.get(name)?.as_ref()
+    }
+
+    /// Returns whether an entry is a copy of other data, which may be missing at any time.
+    pub(super) fn is_copy(&self, entry: &Entry) -> bool {
+        !entry.is_original || entry.is_filled && self.follows_database_read(entry.write.signal.at)
+    }
+
+    /// Returns the time that its work has taken, without the jumps of the clocks.
+    pub(super) fn running_time(&self) -> Duration {
+        let executions = self.executions.iter().filter(|it| it.role != Role::Boot);
+        let start = executions.clone().map(|it| it.start.at).min().unwrap_or(Time::ZERO);
+        let end = executions.map(|it| it.last_signal().at).max().unwrap_or(Time::ZERO);
+        end.saturating_since(start)
+    }
+
+    /// Returns the time that the wall clocks have skipped up to a moment.
+    pub(super) fn skipped_until(&self, at: Time) -> Duration {
+        let earlier = self.jumps.iter().filter(|jump| jump.signal.at <= at);
+        earlier.fold(Duration::ZERO, |sum, jump| sum + jump.skipped)
+    }
+
+    /// Returns whether the director has started a delayed job.
+    pub(crate) fn has_delayed_jobs(&self) -> bool {
+        !self.jumps.is_empty()
     }
 
     pub(crate) fn lost_count(&self) -> u64 {
@@ -236,250 +320,5 @@ impl Outcome {
     fn lose_executions(&mut self, node: NodeId) {
         let open = self.executions.iter_mut().filter(|it| it.node == node && it.end.is_none());
         open.for_each(|execution| execution.is_lost = true);
-    }
-}
-
-struct Reader<'a> {
-    catalog: &'a Catalog,
-    system: &'a Blueprint,
-    outcome: Outcome,
-    /// The latest event of a row, which directly precedes its facts.
-    row_event: Option<(EventKind, Signal)>,
-    row_request: Option<u32>,
-    /// Each row before the first and after the latest write of a request, by request, table and id.
-    edits: BTreeMap<(u32, &'static str, String), [Option<Values>; 2]>,
-    /// The earlier parts of a long row.
-    parts: Vec<i64>,
-    /// The first rows of each written SQL table, by their hidden ids.
-    first_rows: BTreeMap<&'static str, Table<u64, sql::Row>>,
-}
-
-fn data(fields: impl IntoIterator<Item = (Symbol, impl ToString)>) -> Values {
-    let data = fields.into_iter().filter(|(name, _)| is_data(*name));
-    data.map(|(name, value)| (name.to_string(), value.to_string())).collect()
-}
-
-fn field(event: &NamedEvent, name: &str) -> Option<EventValue> {
-    event.fields.iter().find(|(own, _)| own.as_str() == name).map(|(_, value)| value.clone())
-}
-
-fn request_of(event: &NamedEvent) -> Option<u32> {
-    let EventValue::Int(number) = field(event, "request")? else { return None };
-    number.try_into().ok()
-}
-
-impl Reader<'_> {
-    fn read(&mut self, value: &DecodedValue) {
-        if let Some(event) = NamedEvent::decode(&value.said) {
-            self.read_event(&event, value.node, value.signal);
-        } else if let Some(change) = value.said.decode::<RowChanged>() {
-            self.read_sql_row(&change);
-        } else if let Some(write) = value.said.decode::<RowCommitted>() {
-            self.read_keyed_row(&write);
-        } else if let Some(ended) = value.said.decode::<ScheduleEnded>() {
-            self.outcome.is_complete = true;
-            self.outcome.cut_holds = ended.cut_holds;
-            self.outcome.idle_ticks = ended.idle_ticks;
-        }
-    }
-
-    fn read_event(&mut self, event: &NamedEvent, node: NodeId, signal: Signal) {
-        use {ComponentKind::*, EventKind::*};
-        let role = self.catalog.roles[usize::from(self.catalog.role_of[usize::from(node.0)])];
-        let component = self.system.architecture.components.iter().find(|it| it.role == role);
-        let (owner, kind) = self.catalog.event_kind(event.name);
-        let is_emitted = self.system.user_events.contains(&event.name);
-        match (component.map(|component| component.kind), kind) {
-            (_, Inserted | Updated | Deleted) => {
-                self.row_event = Some((kind, signal));
-                self.row_request = request_of(event);
-            }
-            (Some(Service), Started) => self.start(owner, event, node, signal),
-            (Some(Service), Succeeded | Refused | Failed) => {
-                self.end(owner, kind, event, node, signal);
-            }
-            (Some(Service), Rejected) => {
-                self.start(owner, event, node, signal);
-                self.end(owner, kind, event, node, signal);
-            }
-            (Some(Service), Other) if is_emitted => self.add_effect(event, signal),
-            (Some(Cache), _) if field(event, STORED).is_some() => self.add_effect(event, signal),
-            (Some(External), _) if self.system.race.operation(event.name).is_some() => {
-                self.add_effect(event, signal);
-            }
-            _ if self.system.race.unreceived.contains(&event.name) => {
-                self.add_effect(event, signal);
-            }
-            _ => {}
-        }
-    }
-
-    fn start(&mut self, handler: &'static str, event: &NamedEvent, node: NodeId, start: Signal) {
-        let mut handlers = self.system.code.handlers.iter();
-        let Some(declared) = handlers.find(|it| it.name.as_str() == handler) else { return };
-        let request = request_of(event);
-        let is_webhook =
-            self.system.race.operations.iter().any(|it| it.webhook == Some(declared.name))
-                && field(event, "event_id").is_some();
-        let role = match declared.trigger {
-            _ if self.system.race.settings.check == Some(declared.name) => Role::Check,
-            TriggerKind::Event | TriggerKind::Job => Role::Job,
-            TriggerKind::Timer => Role::Tick,
-            TriggerKind::Boot => Role::Boot,
-            TriggerKind::Request if is_webhook => Role::Job,
-            TriggerKind::Request => match request.map(|number| self.outcome.request(number)) {
-                Some(None) => Role::Request,
-                // A client has tried again.
-                Some(Some(first)) if first.handler == handler => Role::Request,
-                _ => Role::Callee,
-            },
-        };
-        if let (Role::Request, Some(number)) = (role, request) {
-            self.outcome.requests.entry(number).or_insert(self.outcome.executions.len());
-        }
-        let input = data(event.fields.iter().cloned());
-        let execution =
-            Execution { handler, role, request, input, node, start, end: None, is_lost: false };
-        self.outcome.executions.push(execution);
-    }
-
-    fn end(
-        &mut self,
-        handler: &str,
-        kind: EventKind,
-        event: &NamedEvent,
-        node: NodeId,
-        signal: Signal,
-    ) {
-        let text = |name| field(event, name).map(|value| value.to_string());
-        let reason = text("reason").filter(|_| kind != EventKind::Succeeded);
-        let built_in = &self.system.race.built_in_reasons;
-        let is_built_in = reason.as_deref().is_some_and(|reason| built_in.contains(&reason));
-        let exception = text(EXCEPTION);
-        let sqlstate = text("sqlstate").filter(|_| is_built_in || exception.is_some());
-        let answer = Answer { kind, reason, sqlstate };
-
-        let mut fields = data(event.fields.iter().cloned());
-        fields.extend(text("rows").map(|count| ("rows".to_owned(), count)));
-
-        let request = request_of(event);
-        let is_own = |it: &&mut Execution| {
-            (it.handler, it.node, it.request) == (handler, node, request)
-                && it.end.is_none()
-                && !it.is_lost
-        };
-        if let Some(execution) = self.outcome.executions.iter_mut().rfind(is_own) {
-            execution.end = Some(End { answer, exception, fields, signal });
-        }
-    }
-
-    fn add_effect(&mut self, event: &NamedEvent, signal: Signal) {
-        let operation = self.system.race.operation(event.name);
-        let request = request_of(event);
-        let mut values = data(event.fields.iter().cloned());
-        let item = values.remove(ITEM).map(|item| Symbol::new(&format!("{}.{item}", event.name)));
-        let name = item.unwrap_or(event.name).as_str();
-        let is_stored = values.remove(STORED).map(|truth| truth == "true");
-        let is_original = values.remove(ORIGINAL).is_some();
-        let effect = Effect { name, request, values, signal, is_original };
-        if let Some(is_stored) = is_stored {
-            self.outcome.entries.insert(name, is_stored.then_some(effect));
-            return;
-        }
-        self.outcome.changes.extend(request.map(|request| (request, name)));
-
-        let effects = &mut self.outcome.effects;
-        let undone = operation.and_then(|operation| operation.undoes).map(Symbol::as_str);
-        let is_undone =
-            |it: &Effect| Some(it.name) == undone && request.is_some() && it.request == request;
-        match effects.iter().rposition(is_undone) {
-            Some(index) => _ = effects.remove(index),
-            None => effects.push(effect),
-        }
-    }
-
-    fn read_keyed_row(&mut self, write: &RowCommitted) {
-        let mut keyed = self.system.tables.iter().flat_map(|database| &database.keyed);
-        let Some(table) = keyed.find(|table| table.name == write.table) else { return };
-        let key = write.row.get(table.key).expect("a stored row has its key");
-        let is_deleted = self.row_event.is_some_and(|(kind, _)| kind == EventKind::Deleted);
-        let last = (!is_deleted).then(|| data(write.row.iter()));
-        let first = || table.initial.clone().map(|row| data(row.with(table.key, key).iter()));
-        self.write(write.table, key.to_string(), first, last);
-    }
-
-    fn read_sql_row(&mut self, change: &RowChanged) {
-        self.parts.extend(change.values.iter().flatten());
-        if 0 < change.parts_left {
-            return;
-        }
-        let parts = std::mem::take(&mut self.parts);
-        let mut schemas = self.system.tables.iter().filter_map(|it| it.schema.as_deref());
-        let found = schemas.find_map(|schema| {
-            Some((schema, schema.tables().iter().position(|it| it.name == change.table)?))
-        });
-        let (schema, index) = found.expect("a changed table is in a schema");
-        let columns = schema.tables()[index].column_names();
-
-        let mut numbers = parts.as_slice();
-        let row: Vec<sql::Value> =
-            std::iter::from_fn(|| sql::Value::decode(&mut numbers)).collect();
-        let last = change.values.is_some().then(|| row_values(columns, &row));
-        let first_rows = self.first_rows.entry(change.table.as_str());
-        let first_rows =
-            first_rows.or_insert_with(|| schema.seed_rows(index).into_iter().collect());
-        let first = first_rows.get(&change.id).cloned();
-        let first = || first.map(|row| row_values(columns, &row));
-        self.write(change.table, change.id.to_string(), first, last);
-    }
-
-    fn write(
-        &mut self,
-        table: Symbol,
-        id: String,
-        first: impl FnOnce() -> Option<Values>,
-        last: Option<Values>,
-    ) {
-        let (_, signal) = self.row_event.expect("a row's event precedes its facts");
-        let unwritten = || WrittenRow { first: first(), last: None, writes: Vec::new() };
-        let row = self.outcome.rows.entry((table.as_str(), id.clone())).or_insert_with(unwritten);
-        if let Some(request) = self.row_request {
-            let before = if row.writes.is_empty() { &row.first } else { &row.last };
-            let edit = self.edits.entry((request, table.as_str(), id));
-            let [_, after] = edit.or_insert_with(|| [before.clone(), None]);
-            after.clone_from(&last);
-        }
-        row.last = last;
-        row.writes.push(signal);
-    }
-}
-
-fn row_values(columns: &[Symbol], row: &[sql::Value]) -> Values {
-    let mut values = Values::new();
-    for (column, value) in columns.iter().zip(row) {
-        match value {
-            sql::Value::Null => {}
-            sql::Value::Bool(truth) => _ = values.insert(column.to_string(), truth.to_string()),
-            sql::Value::Json(text) => {
-                let json = serde_json::from_str(text).unwrap_or_else(|_| value.to_string().into());
-                add_leaves(column.to_string(), &json, &mut values);
-            }
-            _ => _ = values.insert(column.to_string(), value.to_string()),
-        }
-    }
-    values
-}
-
-fn add_leaves(path: String, json: &serde_json::Value, values: &mut Values) {
-    use serde_json::Value::{Array, Object};
-    match json {
-        Object(members) if !members.is_empty() => {
-            members.iter().for_each(|(name, it)| add_leaves(format!("{path}.{name}"), it, values));
-        }
-        Array(items) if !items.is_empty() => {
-            let items = items.iter().enumerate();
-            items.for_each(|(index, it)| add_leaves(format!("{path}.{index}"), it, values));
-        }
-        leaf => _ = values.insert(path, leaf.to_string()),
     }
 }

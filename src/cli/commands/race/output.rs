@@ -10,15 +10,12 @@ use crate::{
         sanitize::sanitize,
         wrap::{LABEL_WIDTH, labelled},
     },
-    checkers::{
-        Verdict,
-        serial::{self, ALL_OR_NOTHING, CHECK, IGNORED_BY_DEFAULT},
-    },
+    blueprint::actions::{Action, ActionKind, RowAccess},
+    checkers::serial::{self, ALL_OR_NOTHING, CHECK, Explanation, IGNORED_BY_DEFAULT},
     cli::{
         prelude::*,
         support::ci::{CiCase, CiFailure, CiOutcome, CiSuite, line_of},
     },
-    report::story::{Faults, Length, Story, can_explain},
     search::race::{Participant, Stage},
 };
 use serde_json::{Value, json};
@@ -26,9 +23,6 @@ use std::collections::BTreeMap;
 
 /// The number of names or reasons that a line lists.
 const LISTED_MAX: usize = 8;
-
-const NOT_REPEATED: &str = "the violation did not occur when its schedule was run again, so the \
-                            system is not deterministic; `splitbrain sweep` finds the first difference";
 
 fn listed(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> Option<String> {
     let mut items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
@@ -55,26 +49,23 @@ fn describe_counts(counts: &BTreeMap<Stage, u64>) -> String {
     listed(parts, ", ").map_or_else(|| total.clone(), |parts| format!("{total} ({parts})"))
 }
 
-impl Finding {
-    fn story(&self) -> Option<Story> {
-        Story::about(&self.run, self.result.as_ref()?, Faults::Nearby)
-            .filter(|_| can_explain(&self.run))
-    }
+fn reads_standby(action: &Action) -> bool {
+    matches!(
+        action.kind,
+        ActionKind::OnStandby | ActionKind::Row { access: RowAccess::StandbyRead, .. }
+    )
+}
 
-    fn message(&self) -> String {
-        match self.result.as_ref().map(|result| &result.verdict) {
-            // An exception's traceback follows its first line.
-            Some(Verdict::Violated(witness)) => {
-                witness.sentence.lines().next().unwrap_or_default().to_owned()
-            }
-            _ => NOT_REPEATED.to_owned(),
+/// Divides findings into those of one schedule each, in the order of their worst.
+fn by_schedule(findings: &[Finding]) -> Vec<Vec<&Finding>> {
+    let mut groups: Vec<Vec<&Finding>> = Vec::new();
+    for finding in findings {
+        match groups.iter_mut().find(|group| group[0].case == finding.case) {
+            Some(group) => group.push(finding),
+            None => groups.push(vec![finding]),
         }
     }
-
-    fn steps(&self) -> Vec<String> {
-        let Some(story) = self.story() else { return Vec::new() };
-        story.step_lines(Length::Whole).map(|(_, line)| line).collect()
-    }
+    groups
 }
 
 impl Report<'_> {
@@ -96,22 +87,60 @@ impl Report<'_> {
         actors.extend(
             finding.case.state.refusing.map(|operation| format!("{operation} refuses every call")),
         );
+        if finding.case.state.is_pending {
+            actors.push("the earlier delayed jobs still wait".to_owned());
+        }
         actors
     }
 
-    fn finding_text(&self, finding: &Finding) -> String {
-        let label = if finding.is_warning { "warning" } else { "VIOLATED" };
-        let mut text =
-            labelled(label, &format!("{}: {}", finding.cause.property, finding.message()));
-        text += &labelled("actors", &self.actors(finding).join("; "));
-        text.extend(finding.steps().iter().map(|line| format!("  {line}\n")));
-        if let Some(acceptance) = &finding.cause.acceptance {
+    /// Tells the findings of one schedule as one, with the story of the worst.
+    fn finding_text(&self, findings: &[&Finding]) -> String {
+        let worst = findings[0];
+        let label = if worst.is_warning { "warning" } else { "VIOLATED" };
+        let mut text = labelled(label, &worst.headline());
+        let others = findings[1..].iter().map(|finding| finding.headline());
+        for further in worst.further().iter().cloned().chain(others) {
+            text += &labelled("also", &further);
+        }
+        text += &labelled("actors", &self.actors(worst).join("; "));
+        text.extend(worst.steps().iter().map(|line| format!("  {line}\n")));
+
+        if let Some(repair) = worst.cause.explanation.as_ref().and_then(Explanation::repair) {
+            text += &labelled("repair", &format!("usually: {repair}"));
+        }
+        for acceptance in findings.iter().filter_map(|finding| finding.cause.acceptance.as_ref()) {
             text += &labelled(
                 "accept",
                 &format!("if this is intended, add `race: ({acceptance})` to `System`"),
             );
         }
-        text + &format!("{:LABEL_WIDTH$}{}\n", "again", self.arguments.command(&finding.case))
+        text + &format!("{:LABEL_WIDTH$}{}\n", "again", self.arguments.command(&worst.case))
+    }
+
+    fn finding_json(&self, finding: &Finding) -> Value {
+        let acceptance = finding.cause.acceptance.as_ref();
+        let explanation = finding.cause.explanation.as_ref();
+        let target = explanation.map(|it| {
+            let target = &it.target;
+            json!({"is_key": target.is_key, "column": target.column, "increment": target.increment})
+        });
+        json!({
+            "property": finding.cause.property,
+            "severity": if finding.is_warning { "warning" } else { "error" },
+            "message": finding.message(),
+            "further": finding.further(),
+            "pattern": explanation.and_then(|it| Some(it.pattern?.name())),
+            "repair": explanation.and_then(Explanation::repair),
+            "target": target,
+            "subjects": finding.cause.subjects,
+            "actors": self.actors(finding),
+            "story": finding.steps(),
+            "acceptance": acceptance.map(ToString::to_string),
+            "accepted_by": acceptance.map(|it| json!({it.setting: it.values})),
+            "report": finding.page(),
+            "schedule": finding.case.to_string(),
+            "command": self.arguments.command(&finding.case),
+        })
     }
 
     /// Lists the ignored names. Those of the default count only if the system has such a table.
@@ -139,19 +168,6 @@ impl Report<'_> {
         if let Some(handlers) = listed(self.bench.uncalled_handlers(), ", ") {
             left_out.push(format!("{handlers}, which the workload never reaches"));
         }
-        if let Some(handlers) = listed(system.uncompared_cache_readers(), ", ") {
-            left_out.push(format!(
-                "the cached values that {handlers} returned, until `ignore` has all that it writes"
-            ));
-        }
-        let operations = system.race.operations.iter().filter(|_| !system.code.has_program());
-        let unspecified = operations.filter(|it| it.parameters.is_empty()).map(|it| it.name);
-        if let Some(operations) = listed(unspecified, ", ") {
-            left_out.push(format!(
-                "in calls of {operations}, the selected fields that other actions use too, until \
-                 `parameters` lists them"
-            ));
-        }
         if let Some(properties) = listed(&self.result.inapplicable, ", ") {
             left_out.push(format!(
                 "{properties}, wherever the same requests violate it one at a time too"
@@ -161,6 +177,30 @@ impl Report<'_> {
             left_out.push(format!("{properties}, whose deadline a hold alone can exceed"));
         }
         left_out
+    }
+
+    /// Lists what the schedules have not compared, although it could hide a race of these actors.
+    fn uncompared(&self) -> Vec<String> {
+        let system = self.bench.system();
+        let mut uncompared: Vec<String> = self.result.caveats.uncompared.iter().cloned().collect();
+        if system.code.actions.iter().any(reads_standby) {
+            uncompared
+                .push("the reads of a standby that lags, which `sweep --chaos` tries".to_owned());
+        }
+        if let Some(handlers) = listed(system.uncompared_cache_readers(), ", ") {
+            uncompared.push(format!(
+                "the cached values that {handlers} returned, until `ignore` has all that it writes"
+            ));
+        }
+        let operations = system.race.operations.iter().filter(|_| !system.code.has_program());
+        let unspecified = operations.filter(|it| it.parameters.is_empty()).map(|it| it.name);
+        if let Some(operations) = listed(unspecified, ", ") {
+            uncompared.push(format!(
+                "in calls of {operations}, the selected fields that other actions use too, until \
+                 `parameters` lists them"
+            ));
+        }
+        uncompared
     }
 
     fn untried(&self) -> Option<String> {
@@ -173,15 +213,21 @@ impl Report<'_> {
     }
 
     fn conclusion(&self) -> (&'static str, String) {
-        let warnings = self.findings.iter().filter(|finding| finding.is_warning).count();
-        let failures = self.findings.len() - warnings;
-        let and_warnings = match warnings {
-            0 => String::new(),
-            _ => format!(
+        let schedules = by_schedule(&self.findings);
+        let of_crashes = schedules.iter().filter(|findings| findings[0].is_warning).count();
+        let failures = schedules.len() - of_crashes;
+        let mut and_warnings = String::new();
+        if !self.suspicions.is_empty() {
+            let count = by_schedule(&self.suspicions).len();
+            and_warnings +=
+                &format!(", and {} about what the actors did", plural(count, "warning"));
+        }
+        if 0 < of_crashes {
+            and_warnings += &format!(
                 ", and {} about crashes; `race: (crashes: Fail)` makes those fail",
-                plural(warnings, "warning")
-            ),
-        };
+                plural(of_crashes, "warning")
+            );
+        }
         match self.exit_code() {
             Code::AsExpected => {
                 let limit = "Code that is wrong even one request at a time passes too";
@@ -211,8 +257,8 @@ impl Report<'_> {
             "{}: concurrent requests against their serial orders\n\n",
             sanitize(&self.plan.title)
         );
-        for finding in &self.findings {
-            text += &self.finding_text(finding);
+        for findings in by_schedule(&self.findings).iter().chain(&by_schedule(&self.suspicions)) {
+            text += &self.finding_text(findings);
             text += "\n";
         }
 
@@ -224,9 +270,12 @@ impl Report<'_> {
             plural(result.runs, "run")
         );
         let doubts = result.doubts.iter().filter(|_| verdict != "undecided");
-        let excused = listed(&result.excused, ", ").map(|refusals| {
-            format!("refusals that change nothing, although no serial order gives them: {refusals}")
+        let excused = listed(&result.caveats.excused, ", ").map(|requests| {
+            format!(
+                "requests that were turned away, although no serial order does that: {requests}"
+            )
         });
+        let uncompared = listed(self.uncompared(), "; ").filter(|_| verdict == "holds");
         let label = match verdict {
             "holds" => "PASS",
             "failed" => "FAIL",
@@ -236,7 +285,7 @@ impl Report<'_> {
             (label, Some(conclusion)),
             ("tried", Some(tried)),
             ("untried", self.untried()),
-            ("masked", listed(&result.masked, ", ")),
+            ("unchecked", uncompared),
             ("ignored", listed(self.ignored(), ", ")),
             ("allowed", listed(&self.bench.system().race.settings.allow, "; ")),
             ("excused", excused),
@@ -252,40 +301,32 @@ impl Report<'_> {
         let counts = |counts: &BTreeMap<Stage, u64>| -> Value {
             counts.iter().map(|(stage, count)| (stage_name(*stage).0, *count)).collect()
         };
-        let finding = |finding: &Finding| {
-            let acceptance = finding.cause.acceptance.as_ref();
-            json!({
-                "property": finding.cause.property,
-                "severity": if finding.is_warning { "warning" } else { "error" },
-                "message": finding.message(),
-                "subjects": finding.cause.subjects,
-                "actors": self.actors(finding),
-                "story": finding.steps(),
-                "acceptance": acceptance.map(ToString::to_string),
-                "accepted_by": acceptance.map(|it| json!({it.setting: it.values})),
-                "report": finding.page,
-                "schedule": finding.case.to_string(),
-                "command": self.arguments.command(&finding.case),
-            })
+        let findings = |findings: &[Finding]| -> Vec<Value> {
+            findings.iter().map(|finding| self.finding_json(finding)).collect()
         };
+        // Releases had all of these in one list.
+        let left_out = [self.left_out(), self.uncompared()].concat();
         json!({
             "schema": "splitbrain.race/1",
             "type": "race",
             "scenario": self.arguments.path.display().to_string(),
             "verdict": self.conclusion().0,
-            "findings": self.findings.iter().map(finding).collect::<Vec<_>>(),
+            "findings": findings(&self.findings),
+            "warnings": findings(&self.suspicions),
             "actors": result.participants,
             "runs": result.runs,
             "budget": self.budget,
             "tried": counts(&result.tried),
             "untried": counts(&result.untried),
             "unexamined_states": result.unexamined_states,
-            "masked": result.masked,
+            "masked": result.caveats.masked,
+            "uncompared": self.uncompared(),
+            "stale_reads": result.caveats.stale_reads,
             "ignored": self.ignored(),
             "allowed": self.bench.system().race.settings.allow,
-            "excused": result.excused,
+            "excused": result.caveats.excused,
             "raised": result.raised,
-            "left_out": self.left_out(),
+            "left_out": left_out,
             "doubts": result.doubts,
             "remarks": result.remarks,
         })
@@ -330,7 +371,7 @@ impl Report<'_> {
             cases.push(CiCase { name: property.to_owned(), line: 1, outcome });
         }
 
-        let warning = |it: &&Finding| {
+        let warning = |it: &Finding| {
             format!("{}: {}; {}", it.cause.property, it.message(), self.arguments.command(&it.case))
         };
         let untried = self.untried().map(|untried| format!("untried: {untried}"));
@@ -340,14 +381,18 @@ impl Report<'_> {
             title: self.plan.title.clone(),
             seeds: plural(self.result.tried.values().sum::<u64>(), "schedule"),
             cases,
-            warnings: warnings.iter().map(warning).chain(untried).collect(),
+            warnings: warnings
+                .into_iter()
+                .chain(&self.suspicions)
+                .map(warning)
+                .chain(untried)
+                .collect(),
         }
     }
 
     /// Returns the line of a violated check of the scenario, or else that of the interrupted handler.
     fn line_of(&self, finding: &Finding) -> usize {
-        let interference = &finding.case.interference;
-        let point = interference.holds.first().or(interference.crash.as_ref());
+        let point = finding.case.interference.points().next();
         let mut handlers =
             self.plan.catalog.blueprint().into_iter().flat_map(|system| &system.code.handlers);
         match handlers.find(|handler| point.is_some_and(|point| point.handler == handler.name)) {

@@ -29,6 +29,11 @@ impl<P: Protocol> Ctx<'_, P> {
         self.core.run_state.get_mut()
     }
 
+    /// Moves the wall clock of every node forward. True time and the timers are not affected.
+    pub(crate) fn advance_wall_clocks(&mut self, time: Duration) {
+        self.core.runtimes.iter_mut().for_each(|runtime| runtime.clock.advance(time));
+    }
+
     /// Ends the run after this time, unless it ends sooner.
     pub(crate) fn end_run_after(&mut self, time: Duration) {
         self.core.end = self.core.end.min(self.core.now() + time);

@@ -9,8 +9,11 @@
 //! signals. It is defined in the engine because a run's details carry it.
 
 use crate::{
-    base::symbol::Symbol,
-    engine::{events::named::EventValue, prelude::*},
+    base::{ids::OpId, symbol::Symbol},
+    engine::{
+        events::{named::EventValue, signal::Signal},
+        prelude::*,
+    },
 };
 
 /// A field's name and value.
@@ -32,6 +35,25 @@ pub struct Finding {
     pub(crate) names: Vec<Symbol>,
     /// Sentences about the settings that permit the violation, the likeliest first.
     pub(crate) setup: Vec<String>,
+    /// The checker's own story, which takes the place of the one from the causal graph.
+    pub(crate) account: Option<Account>,
+}
+
+/// A violation in one sentence, and the steps that led to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Account {
+    pub(crate) summary: String,
+    /// In the order of time.
+    pub(crate) steps: Vec<AccountStep>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AccountStep {
+    pub(crate) signal: Signal,
+    pub(crate) node: NodeId,
+    pub(crate) request: Option<OpId>,
+    pub(crate) actor: String,
+    pub(crate) predicate: String,
 }
 
 /// What establishes a violation.

@@ -2,6 +2,7 @@
 //!
 //! It outlives a node's crash, and exists only in a run with a schedule.
 
+use super::delays::Delays;
 use crate::{
     base::table::Set,
     blueprint::schedule::{Actor, Point, Schedule},
@@ -28,6 +29,9 @@ pub(crate) struct Board {
     pub(super) is_racing: bool,
     /// The number of holds that had to end while other work could still run.
     pub(super) cut_holds: u16,
+    /// Whether an execution has reached the schedule's `late_hold`.
+    pub(crate) has_late_hold: bool,
+    pub(super) delays: Delays,
     /// The shortest lease or timeout that a program has set.
     pub(crate) expiry_min: Option<Duration>,
     /// In the order of their start.
@@ -54,10 +58,12 @@ pub(crate) struct Execution {
     pub(super) task: u64,
     handler: Symbol,
     /// Its number among the executions of its handler, if it has started during `together`.
-    number: Option<u32>,
+    pub(crate) number: Option<u32>,
     is_job: bool,
     has_committed: bool,
-    answers: u32,
+    pub(crate) answers: u32,
+    /// The channels of its accesses that have been reported and not answered.
+    pub(crate) open_channels: Set<u64>,
     /// The digests of its answers. One that it has had before is no progress, as in a wait for a lock.
     seen: Set<u64>,
     /// The number of its latest answers that were such repetitions, and whether it has slept after one.
@@ -120,6 +126,7 @@ impl Board {
             is_job: state == State::AwaitingTurn,
             has_committed: false,
             answers: 0,
+            open_channels: Set::new(),
             seen: Set::new(),
             repetitions: 0,
             has_slept: false,

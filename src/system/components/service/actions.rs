@@ -373,12 +373,11 @@ impl Service {
                 }
                 let model = model(ctx);
                 let call = self.client.peek_id();
-                ctx.note(|| {
-                    let fields = &task.context.fields;
-                    let action =
-                        notes::request(Some(&instruction.kind), (route, &request), fields, model);
-                    Work::Began { task: id, slot: 0, call, action }
-                });
+                let fields = &task.context.fields;
+                let action =
+                    || notes::request(Some(&instruction.kind), (route, &request), fields, model);
+                ctx.note(|| Work::Began { task: id, slot: 0, call, action: action() });
+                super::access_log::begin_action(id, 0, action, ctx);
                 if let Err(reason) = self.client.call(Waiter::Task(id), route, request, topic, ctx)
                 {
                     ctx.note(|| Work::Answered {

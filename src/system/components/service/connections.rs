@@ -11,7 +11,7 @@
 mod pool;
 
 use super::{
-    Service,
+    Service, access_log,
     actions::Task,
     item_uses::ItemUses,
     notes::{self, is_noted},
@@ -232,6 +232,7 @@ impl Service {
         let system = model(ctx);
         if is_noted(&statement) {
             ctx.note(|| notes::statement(&statement, sent, system));
+            access_log::begin_statement(&statement, sent, ctx);
             if let Some(uses) = ItemUses::of(task_id, ctx) {
                 uses.add_statement(&statement, database);
             }
@@ -343,6 +344,7 @@ impl Service {
         ctx.cancel_timer(Timer::ResendStatement(reply.session));
         if is_noted(&session.statement) {
             notes::reply(reply, &session.statement, ctx);
+            access_log::end_statement(reply, &session.statement, ctx);
         }
         session.in_flight = None;
         let id = session.statement.task;

@@ -7,7 +7,7 @@
 //! An execution is held after it has received an answer and before it sees it. So it has no request
 //! in flight that could time out, and a program needs no support for holds.
 
-use super::{Origin, Service, actions::Task};
+use super::{Origin, Service, access_log, actions::Task};
 use crate::{
     engine::observe::work::{HoldPoint, Work},
     system::{
@@ -47,6 +47,7 @@ impl Service {
         let me = ctx.me();
         let now = ctx.true_time();
         ctx.run_state::<Board>().add(me, id, handler, state, now);
+        access_log::begin_execution(id, ctx);
     }
 
     /// Counts an answer for an execution. Returns it, unless the execution must wait.
@@ -79,7 +80,8 @@ impl Service {
         let Some(execution) = board.execution(me, id) else { return Some(input) };
 
         let point = execution.point();
-        let is_held = point.is_some_and(|point| schedule.holds.contains(&point));
+        let is_late_hold = point.is_some() && point == schedule.late_hold;
+        let is_held = is_late_hold || point.is_some_and(|point| schedule.holds.contains(&point));
         let crashes = point.is_some() && point == schedule.crash;
         if is_held || crashes {
             execution.state = State::Held(until);
@@ -93,6 +95,8 @@ impl Service {
         } else {
             Some(input)
         };
+
+        board.has_late_hold |= is_late_hold;
 
         if let Some(point) = point {
             let execution = point.execution;
@@ -194,6 +198,7 @@ impl Service {
                     self.proceed(id, input, ctx);
                 }
             }
+            Cue::EndDelay(_) => unreachable!("only a queue delays jobs"),
         }
         self.start_tasks(ctx);
     }

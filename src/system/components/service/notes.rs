@@ -5,11 +5,11 @@
 //!   Response, Reply ──────────────────▶ Answer { "timed out" }
 //! ```
 //!
-//! Nothing here runs unless the run is recorded in full.
+//! Nothing here runs unless the run is recorded in full, or follows a schedule.
 
 mod footprint;
 
-use super::{Origin, actions::Task, connections::NO_TASK};
+use super::{Origin, access_log, actions::Task, connections::NO_TASK};
 use crate::{
     base::{
         fields::Fields,
@@ -286,6 +286,7 @@ pub(super) fn respond(
     before: &Fields,
     ctx: &mut Ctx<'_>,
 ) {
+    access_log::end_action(task, slot, response, ctx);
     if !ctx.is_noting() {
         return;
     }

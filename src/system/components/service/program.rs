@@ -20,8 +20,8 @@ mod sql;
 mod values;
 
 use super::{
-    Origin, Service, Waiter, actions::Task, emit, item_uses::ItemUses, leases::schedule_renewal,
-    notes,
+    Origin, Service, Waiter, access_log, actions::Task, emit, item_uses::ItemUses,
+    leases::schedule_renewal, notes,
 };
 use crate::{
     base::run_limit::with_text_steps,
@@ -343,6 +343,7 @@ impl Service {
         let call = self.client.peek_id();
         let action = || notes::request(None, (route, &request), fields, decoder.model);
         ctx.note(|| Work::Began { task, slot: slot_of(id), call, action: action() });
+        access_log::begin_action(task, slot_of(id), action, ctx);
         if let Some(uses) = ItemUses::of(task, ctx) {
             uses.add_request(route, &request);
         }

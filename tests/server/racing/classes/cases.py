@@ -25,7 +25,7 @@ class Buying(TestCase):
 
     @with_race
     def test_the_client(self, race):
-        """Violation | stock is 1 instead of 0 | [shop/urls.py:9]"""
+        """Violation | is 1, but one at a time it is 0 | shop/urls.py:9"""
         race(lambda: self.client.post(f"/buy/{self.item.pk}/"), crashes="off")
 
     @mock.patch("logging.info")
@@ -36,7 +36,7 @@ class Buying(TestCase):
 
     @with_race
     def test_an_object_of_the_class(self, race):
-        """Violation | stock is 1 instead of 0 | loading the fixture's Item"""
+        """Violation | is 1, but one at a time it is 0 | loading the fixture's Item"""
         race(self.sell, crashes="off")
 
     def sell(self):
@@ -92,7 +92,7 @@ class HiddenFailures(TestCase):
 
     @with_race
     def test_an_object_behind_a_property(self, race):
-        """Violation | stock is 4 instead of 3"""
+        """Violation | is 4, but one at a time it is 3"""
         race(lambda: Item.objects.update(stock=self.item.stock - 1), crashes="off")
 
     @twice
@@ -110,5 +110,5 @@ class BuyingWithCommits(TransactionTestCase):
 
     @with_race
     def test_an_object_of_the_test(self, race):
-        """Violation | stock is 1 instead of 0"""
+        """Violation | is 1, but one at a time it is 0"""
         race(lambda: self.item.sell(), crashes="off")

@@ -47,18 +47,18 @@ def once(effect):
 
 
 def test_a_lost_renewal(race, client, card, settings):
-    """Violation | due is 2040-01-03 | [library/urls.py:14] | ignore=["library_card.due"]"""
+    """Violation | is 2040-01-03 | library/urls.py:14 | ignore=["library_card.due"]"""
     settings.LOAN_DAYS = 2
     race(lambda: client.post("/renew/"))
 
 
 def test_a_refusal_that_counts(race, client, card):
-    """Violation | points is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     race(lambda: client.post("/decline/"))
 
 
 def test_an_exception_that_counts(race, card):
-    """Violation | points is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
 
     def log_in():
         award()
@@ -68,7 +68,7 @@ def test_an_exception_that_counts(race, card):
 
 
 def test_a_token_that_is_generated_twice(race, client, card):
-    """Violation | body.link is a generated value instead of a stored value"""
+    """Violation | body.link | is a generated value, but one at a time it is a stored value"""
     race(lambda: client.post("/token/"))
 
 
@@ -78,7 +78,7 @@ def test_an_unhandled_constraint(race, client):
 
 
 def test_the_story_of_a_constraint_has_the_rival_insert(race, card):
-    """Violation | #1) ran INSERT INTO | #2) ran INSERT INTO | duplicate key"""
+    """Violation | #2 inserts library_tag | #1 runs INSERT INTO | duplicate key"""
 
     def first_award():
         if sum(Card.objects.get().points for _ in range(5)) == 0:
@@ -89,7 +89,7 @@ def test_the_story_of_a_constraint_has_the_rival_insert(race, card):
 
 
 def test_a_lock_of_one_process(race, card):
-    """Violation | points is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     lock = threading.Lock()
 
     def locked():
@@ -100,35 +100,35 @@ def test_a_lock_of_one_process(race, card):
 
 
 def test_an_object_of_a_fixture(race, card):
-    """Violation | points is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     race(card.award)
 
 
 def test_a_column_of_a_fixture(race, card):
-    """Violation | points is 1 instead of 2 | [loading the fixture's Card]"""
+    """Violation | is 1, but one at a time it is 2 | loading the fixture's Card"""
     race(lambda: Card.objects.filter(pk=card.pk).update(points=card.points + 1))
 
 
 def test_a_renewal_from_now(race, card):
-    """Violation | due is a time on 2026-01-08 instead of a time on 2026-01-15"""
+    """Violation | is 2026-01-08 00:00: | one at a time it is 2026-01-15 00:00:"""
     Card.objects.update(due=None)
     race(lambda: Card.objects.update(due=(Card.objects.get().due or now()) + timedelta(days=7)))
 
 
 def test_salts_of_bcrypt(race, card):
-    """Violation | points is 1 instead of 2 | report file://"""
+    """Violation | is 1, but one at a time it is 2 | report file://"""
     import bcrypt
 
     race(lambda: award() or Card.objects.update(token=bcrypt.hashpw(b"a", bcrypt.gensalt(4)).hex()))
 
 
 def test_random_values_of_native_code(race, card):
-    """Violation | points is 1 instead of 2 | report none"""
+    """Violation | is 1, but one at a time it is 2 | report none"""
     race(lambda: award() or Card.objects.update(token=ssl.RAND_bytes(8).hex()))
 
 
 def test_slow_and_monotonous_work(race, card):
-    """Violation | points is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
 
     def slow():
         time.sleep(2)
@@ -140,13 +140,13 @@ def test_slow_and_monotonous_work(race, card):
 
 
 def test_a_thread_that_outlives_its_actor(race, card):
-    """Violation | points is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     race(lambda: threading.Thread(target=award).start())
 
 
 @pytest.mark.asyncio
 async def test_an_async_test(race, async_client, card):
-    """Violation | points is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     await Card.objects.aget()
     race(lambda: async_client.post("/decline/"))
 
@@ -161,7 +161,7 @@ def test_a_known_bug(race, card):
 
 
 def test_random_tokens_and_ids(race, client, card):
-    """passed | no race in | library_link.token"""
+    """passed | no race in | not unchecked"""
     race(lambda: client.post("/share/"), crashes="fail")
 
 
@@ -216,7 +216,7 @@ def test_a_setting_of_the_session(race, card):
 
 
 def test_a_request_that_gives_up_and_undoes_its_write(race, card):
-    """passed | excused actor.try_once (another answer)"""
+    """passed | excused actor.try_once (try again)"""
 
     def try_once():
         draft = Link.objects.create()
@@ -225,7 +225,7 @@ def test_a_request_that_gives_up_and_undoes_its_write(race, card):
             draft.delete()
             return "try again"
 
-    race(try_once, crashes="off")
+    race(try_once, crashes="off", allow=["actor.try_once=try again"])
 
 
 def test_an_intended_difference(race, card):
@@ -289,12 +289,12 @@ def test_a_stale_cache(race, card):
 
 
 def test_a_second_mail(race, card):
-    """Violation | occurs 2 times instead of 1 | ignore=["mail"]"""
+    """Violation | effect done twice | #1 sends the mail | #2 sends the mail | ignore=["mail"]"""
     race(once(lambda: mail.send_mail("Paid", "Thanks", None, ["a@example.com"])))
 
 
 def test_a_second_call_of_a_mock(race, card):
-    """Violation | called Charge(5) | ["mock.Charge"] | no effect: Charge.json"""
+    """Violation | calls Charge(5) | ignore=["mock.Charge"]"""
     gateway = mock.Mock()
     race(once(lambda: gateway.Charge(5).json()))
 
@@ -310,7 +310,7 @@ def charge():
 
 
 def test_a_second_request(race, card, charge):
-    """Violation | sent POST pay.invalid/charges | body.amount 5"""
+    """Violation | sends POST pay.invalid/charges | body.amount 5"""
     race(once(charge))
 
 
@@ -354,7 +354,7 @@ def test_celery_that_only_an_actor_imports(race, card):
 
 
 def test_tasks_in_a_chain(race, tasks, card):
-    """Violation | instead of 5"""
+    """Violation | one at a time it is 5"""
     tasks.award.delay()
     race(lambda: (tasks.award.si() | tasks.award.si()).delay())
 
@@ -468,6 +468,12 @@ def test_a_hidden_object_of_a_fixture(race, card):
     """SetupError | changes a fixture's Card"""
     cards = iter([card])
     race(lambda: next(cards).award())
+
+
+def test_a_hidden_object_that_is_only_read(race, card):
+    """SetupError | reads library_card.points from an object that was loaded before"""
+    cards = iter([card])
+    race(lambda: next(cards).points or Card.objects.update(points=F("points") + 1))
 
 
 def test_sqlite(race):

@@ -46,7 +46,7 @@ def test_a_warning_that_the_test_ignores(race, db):
 
 
 def test_settings_of_any_spelling(race, db):
-    """Violation | total is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     db.execute("/* tenant 7 */ CREATE SCHEMA tenant; SET search_path = tenant")
     db.execute("ALTER TABLE public.tally SET SCHEMA tenant")
     db.execute("DO $$ BEGIN PERFORM set_config('app.user', 'ann', false); END $$")
@@ -64,7 +64,7 @@ def test_settings_of_any_spelling(race, db):
 
 
 def test_a_setting_of_an_open_transaction(race, db):
-    """Violation | total is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     db.autocommit = False
     db.execute("SET app.lasting = 'yes'")
     db.execute("SET LOCAL app.brief = 'yes'")
@@ -93,7 +93,7 @@ def test_a_schema_that_the_usual_server_has(race):
 
 
 def test_an_object_of_sqlalchemy(race):
-    """Violation | total is 1 instead of 2 | loading the fixture's Tally"""
+    """Violation | is 1, but one at a time it is 2 | loading the fixture's Tally"""
     from sqlalchemy import Column, Integer, create_engine
     from sqlalchemy.orm import Session, declarative_base
 
@@ -137,7 +137,7 @@ def test_sqlite_that_an_actor_opens(race, db, tmp_path):
 
 
 def test_a_lock_in_the_cache_of_flask(race, db):
-    """passed | excused actor.count (another answer)"""
+    """passed | excused actor.count (a busy lock)"""
     import flask
     import flask_caching
 
@@ -237,7 +237,7 @@ class Counting(unittest.TestCase):
 
     @with_race
     def test_a_decorated_method(self, race):
-        """Violation | total is 1 instead of 2"""
+        """Violation | is 1, but one at a time it is 2"""
         race(lambda: read_and_add(self.db), crashes="off")
 
     @unittest.expectedFailure

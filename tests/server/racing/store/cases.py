@@ -57,7 +57,7 @@ def client(engine):
 
 @pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
 def test_a_lost_update(race, client, item, session):
-    """Violation | stock is 1 instead of 0 | [store.py:"""
+    """Violation | is 1, but one at a time it is 0 | store.py:"""
     # These leave idle threads, and prepared statements in the pool.
     item.stock += 8
     session.commit()
@@ -72,7 +72,7 @@ def test_a_row_lock(race, client, item):
 
 
 def test_a_shared_session(race, client, item, session):
-    """Violation | stock is 1 instead of 0"""
+    """Violation | is 1, but one at a time it is 0"""
     session.refresh(item)
     app.dependency_overrides[get_session] = lambda: session
     race(lambda: client.post(f"/buy/{item.id}"))
@@ -87,7 +87,7 @@ def test_a_row_lock_in_a_shared_session(race, client, item, session):
 
 
 def test_an_object_of_a_fixture(race, item, session):
-    """Violation | stock is 1 instead of 0"""
+    """Violation | is 1, but one at a time it is 0"""
     race(lambda: take(session, item))
 
 
@@ -157,7 +157,7 @@ async def async_store():
 @pytest.mark.asyncio
 @pytest.mark.parametrize(("driver", "is_shared"), [("asyncpg", True), ("psycopg", False)])
 async def test_an_async_lost_update(race, driver, is_shared):
-    """Violation | stock is 1 instead of 0 | [store.py:"""
+    """Violation | is 1, but one at a time it is 0 | store.py:"""
     client, item = await connect(driver, is_shared)
 
     async def buy():
@@ -175,7 +175,7 @@ def test_an_async_row_lock(race, async_store):
 @pytest.mark.anyio
 @pytest.mark.parametrize("anyio_backend", ["asyncio"])
 async def test_anyio_and_a_mock_of_httpx(race, anyio_backend):
-    """Violation | all_or_nothing | sent POST pay.invalid/charges"""
+    """Violation | all_or_nothing | sends POST pay.invalid/charges"""
     client, _ = await connect("asyncpg")
     provider = httpx.AsyncClient(transport=httpx.MockTransport(lambda _: httpx.Response(200)))
 

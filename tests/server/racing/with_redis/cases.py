@@ -27,7 +27,7 @@ def add(own=client):
 
 
 def test_a_lost_update(race):
-    """Violation | value is 6 instead of 7 | ran GET n [cases.py:26] → 5 | redis.n.db1.cache"""
+    """Violation | is 6, but one at a time it is 7 | GET n → 5 cases.py:26 | redis.n.db1.cache"""
     client.set("n", 5)
     race(add)
 
@@ -38,7 +38,7 @@ def test_an_ignored_key(race, sql):
 
 
 def test_fakeredis_is_shared(race):
-    """Violation | value is 6 instead of 7"""
+    """Violation | is 6, but one at a time it is 7"""
     fake = fakeredis.FakeRedis()
     fake.set("n", 5)
     race(lambda: add(fake))
@@ -46,7 +46,7 @@ def test_fakeredis_is_shared(race):
 
 @pytest.mark.parametrize("kind", [redis.asyncio.Redis, fakeredis.FakeAsyncRedis])
 async def test_a_connection_of_a_fixture_keeps_its_database(race, kind):
-    """Violation | value.n is 6 instead of 7"""
+    """Violation | is 6, but one at a time it is 7"""
     own = kind(db=4, single_connection_client=True)
     await own.hset("h", "n", 5)
 
@@ -92,7 +92,7 @@ def test_generated_keys_and_values(race, sql):
 
 
 def test_a_flush_drops_a_count(race, sql):
-    """Violation | ran DEL views"""
+    """Violation | runs DEL views"""
     client.set("views", 3)
 
     def view():
@@ -135,7 +135,7 @@ class Cart:
 
 
 def test_an_object_beside_similar_keys(race):
-    """Violation | value.Cart.count is 1 instead of 2"""
+    """Violation | is 1, but one at a time it is 2"""
     client.set("cart:é", pickle.dumps(Cart()))
 
     def put():
@@ -170,3 +170,39 @@ def test_two_workers_of_rq(race):
         rq.SimpleWorker([jobs], connection=jobs.connection).work(burst=True, max_jobs=1)
 
     race(work, crashes="off")
+
+
+def test_a_release_that_deletes_the_next_owner(race):
+    """Violation | redis.leader | step_down #1 runs DEL leader"""
+    client.set("leader", "a")
+
+    def step_down():
+        if client.get("leader") == b"a":
+            client.delete("leader")
+
+    race(step_down, lambda: client.set("leader", "b"), crashes="off")
+
+
+def test_a_copy_without_a_lifetime_may_be_missing(race, sql):
+    """passed"""
+
+    def read():
+        if client.get("copy") is None:
+            client.set("copy", sql("SELECT id FROM t"))
+
+    def write():
+        client.delete("copy")
+        sql("UPDATE t SET n = n + 1 RETURNING n")
+
+    race(read, write, crashes="off")
+
+
+def test_a_busy_lock(race):
+    """passed | excused actor.locked (a busy lock)"""
+
+    def locked():
+        if client.set("lock", 1, nx=True, ex=60):
+            add()
+            client.delete("lock")
+
+    race(locked, crashes="off")

@@ -15,14 +15,16 @@ from typing import Any
 from ...app import files
 from ...app.handlers import Execution
 from ...race import scenario
-from ...race.host import reject
+from ...race.host import has_details, reject
 from ...race.state import TEST
 from . import CELERY, broker
 
 #: The number of tasks that get a job of their own name. The others share one.
 _NAMED_MAX = 40
-#: A longer countdown is shortened, so that a run ends. It still outlasts a hold.
+#: An earlier splitbrain skips no delay, so a longer one is shortened for it. It outlasts a hold.
 _DELAY_MAX = 60
+#: The number of times that a task runs which always schedules itself again.
+_ROUNDS_MAX = 3
 
 
 class Tasks:
@@ -30,6 +32,8 @@ class Tasks:
         #: The job of each task, and under None that of the others, for each value of `acks_late`.
         self._jobs: dict[tuple[str | None, bool], str] = {}
         self._applications: list[Any] = []
+        #: The tasks that have led to the running one, and that one. Retries are left out.
+        self._lineage: list[str] = []
 
     @CELERY.guard
     def name_jobs(self) -> dict[str, list[str]]:
@@ -67,20 +71,27 @@ class Tasks:
         if (refusal := broker.refusal_of_content(application, message)) is not None:
             reject(refusal)
 
+        delay = max(message.seconds_until("eta", application) or 0, 0)
+        is_retry = bool(message.request.get("retries"))
+        if delay and not is_retry and self._lineage.count(name) >= _ROUNDS_MAX:
+            return
+        lineage = self._lineage if is_retry else [*self._lineage, name]
+
         task = application.tasks[name]
         number = next(one for one in itertools.count(1) if not files.read_shared(f"task-{one}"))
-        stored = (self._applications.index(application), task.__module__, message)
+        stored = (self._applications.index(application), task.__module__, message, lineage)
         files.write_shared(f"task-{number}", pickle.dumps(stored))
 
         is_late = bool(task.acks_late)
         job = self._jobs.get((name, is_late), self._jobs[None, is_late])
-        delay = min(message.seconds_until("eta", application) or 0, _DELAY_MAX)
+        delay = delay if has_details() else min(delay, _DELAY_MAX)
         # No comparison counts the field `token`.
         TEST.observed.enqueue(scenario.QUEUES[is_late], job, token=number, after=delay)
 
     @CELERY.guard
     def run(self, job: Execution) -> None:
-        index, module, message = pickle.loads(files.read_shared(f"task-{job.fields['token']}"))
+        stored = files.read_shared(f"task-{job.fields['token']}")
+        index, module, message, self._lineage = pickle.loads(stored)
         import_module(module)  # An actor may have been the first to import it.
         task = self._applications[index].tasks[message.request["task"]]
         if (error := broker.run(task, message, job.instance)) is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import concurrent.futures
 import gc
+import inspect
 import sys
 from typing import Any
 
@@ -21,6 +22,13 @@ def read_object(value: Any) -> StoredObject | None:
 
 
 class Mapper(objects.Mapper):
+    name = "django"
+
+    @DJANGO.guard
+    def is_in_use(self) -> bool:
+        registry = sys.modules.get("django.apps.registry")
+        return registry is not None and bool(registry.apps.ready and registry.apps.get_models())
+
     @DJANGO.guard
     def columns(self, value: Any) -> list[str]:
         module = sys.modules.get("django.db.models.base")
@@ -42,8 +50,23 @@ class Mapper(objects.Mapper):
         model = sys.modules["django.db.models"].Model
         instances = (one for one in gc.get_objects() if issubclass(type(one), model))
         self.stale += [one for one in instances if "_state" in vars(one) and self.columns(one)]
+        for instance in self.stale:
+            self._watch_reads(instance)
         DJANGO.wrap(model, "refresh_from_db", self._refresh)
         DJANGO.wrap(model, "save_base", self._save)
+
+    def _watch_reads(self, instance: Any) -> None:
+        plain = DJANGO.module("django.db.models.query_utils").DeferredAttribute
+        columns = {}
+        for field in instance._meta.concrete_fields:
+            if field.primary_key or field.attname not in vars(instance):
+                continue
+            columns[field.attname] = f"{field.model._meta.db_table}.{field.column}"
+            descriptor = inspect.getattr_static(type(instance), field.attname, None)
+            if isinstance(descriptor, plain):
+                setattr(type(instance), field.attname, _Column(self, field.attname, descriptor))
+        key = instance.pk if isinstance(instance.pk, tuple) else [instance.pk]
+        self.old_rows[id(instance)] = objects.OldRow(instance, key, columns)
 
     def _refresh(
         self, refresh: Function, instance: object, /, *args: object, **more: object
@@ -54,6 +77,29 @@ class Mapper(objects.Mapper):
     def _save(self, save: Function, instance: object, /, *args: object, **more: object) -> None:
         self.check_change(instance)
         save(instance, *args, **more)
+
+
+class _Column:
+    """Replaces a field's descriptor, which Python skips for an object that has a value."""
+
+    def __init__(self, mapper: Mapper, name: str, descriptor: Any) -> None:
+        self._mapper, self._name, self._descriptor = mapper, name, descriptor
+
+    def __get__(self, instance: object, owner: type | None = None) -> object:
+        if id(instance) in self._mapper.old_rows:
+            self._mapper.note_read(instance, self._name)
+        return self._descriptor.__get__(instance, owner)
+
+    def __set__(self, instance: object, value: object) -> None:
+        if hasattr(self._descriptor, "__set__"):
+            self._descriptor.__set__(instance, value)
+        else:
+            vars(instance)[self._name] = value
+
+    def __delete__(self, instance: object) -> None:
+        if self._name not in vars(instance):
+            raise AttributeError(self._name)
+        del vars(instance)[self._name]
 
 
 class _Loader:

@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 from ... import guards
 from ...app.state import PROCESS
 from ...patching import Function
-from ...race import checking, effects
+from ...race import checking, effects, responses
 from ...race.state import TEST
 from . import DJANGO, caches, models, project, warm_up
 
@@ -27,6 +27,7 @@ def install_for_test() -> None:
     PROCESS.policy.shared_stores.add("LocMemCache")
     caches.share_local_memory()
     project.separate_clients()
+    DJANGO.on_import("django.test.client", _watch_clients)
     DJANGO.on_import("django.core.mail.backends.locmem", _watch_mail)
     DJANGO.on_import("django.test.testcases", _commit_test_data)
     DJANGO.on_import("django.db.utils", _watch_settings)
@@ -80,6 +81,11 @@ def _warm_up() -> None:
         # A test that needs a broken URL or middleware meets the error itself.
         with contextlib.suppress(Exception):
             warm_up.prepare_requests()
+
+
+def _watch_clients(module: ModuleType) -> None:
+    for kind in (module.Client, module.AsyncClient):
+        DJANGO.wrap(kind, "request", responses.send_and_note)
 
 
 def _watch_mail(module: ModuleType) -> None:

@@ -9,6 +9,7 @@ import pickle
 import time
 from collections.abc import Callable
 
+from ... import wire
 from ...adapters.fakeredis.store import STORE, Change, Item, Key, Session, contents
 from ...isolation import Sandbox
 from .. import files, values
@@ -31,8 +32,9 @@ from . import links, protocol
 
 __all__ = ["STORE", "Node"]
 
-#: The commands with which a cache stores a copy of other data. A hash is one only if it expires.
-_FILLS = {"mset", "msetex", "psetex", "set", "set nx", "setex", "setnx"}
+#: The commands with which a cache stores a copy of other data. A lock is stored with a claim.
+_FILLS = {"mset", "msetex", "psetex", "set", "setex"}
+_CLAIMS = {"set nx", "setnx"}
 _HASH_FILLS = {"hmset", "hset"}
 _EXPIRES = {"expire", "expireat", "getex", "persist", "pexpire", "pexpireat"}
 #: A timer fires this many seconds late, since a key outlives its last instant.
@@ -83,6 +85,8 @@ class Node:
 
         links.load_setup()
         self._first = dict(STORE.saved)
+        #: The keys that existed before their latest change.
+        self._existing = set(self._first)
         persistence, disk = settings["persistence"], settings["disk"]
         self._log = _Log(persistence, disk)
         if boot.incarnation == 0:
@@ -170,25 +174,41 @@ class Node:
         """Returns how a key differs from its state at the start, for the comparison of `race`."""
         first = pickle.loads(self._first[key]) if key in self._first else None
         item = STORE.item(key)
-        is_original = not self._is_copy(key, item or first)
-        data = _comparable(item)
-        fields = {
+        data, writer = _comparable(item), self._writers.get(key)
+        was_missing = key not in self._existing
+        if item is None:
+            self._existing.discard(key)
+        else:
+            self._existing.add(key)
+
+        is_original = not _is_temporary_copy(item, writer) if item else _is_lasting(first)
+        is_whole = item is not None and writer in _FILLS | _CLAIMS
+        is_unchanged = data == _comparable(first)
+        # A copy that has its first value again may be stale, or may have lost an update.
+        is_stored = (item is not None or is_original) and (
+            not is_unchanged or is_whole or not is_original
+        )
+        fields: EncodedFields = {
             **values.leaves({"value": "removed" if item is None else data}),
             "race.item": _item_name(key),
-            "race.stored": data != _comparable(first) and (item is not None or is_original),
+            "race.stored": is_stored,
         }
-        # A copy that has its first value again may be stale, or may have lost an update.
-        if first is not None and item is not None and not is_original:
-            fields["race.stored"] = True
-        return {**fields, "race.original": True} if is_original else fields
+        flags = {"race.original": is_original}
+        if "race_details" in wire.FEATURES:
+            flags["race.filled"] = is_whole and was_missing
+            flags["race.removed"] = item is None
+            flags["race.unchanged"] = is_unchanged
+        return fields | {name: True for name, is_set in flags.items() if is_set}
 
-    def _is_copy(self, key: Key, item: Item | None) -> bool:
-        writer = self._writers.get(key)
-        if item is None:
-            return True
-        if writer is None:
-            return isinstance(item.value, bytes) or item.expireat is not None
-        return writer in _FILLS or (writer in _HASH_FILLS and item.expireat is not None)
+
+def _is_temporary_copy(item: Item, writer: str | None) -> bool:
+    """Without a lifetime, only its writer's reads tell a copy, and splitbrain sees those."""
+    is_stored_whole = writer is None or writer in _FILLS | _HASH_FILLS
+    return is_stored_whole and item.expireat is not None
+
+
+def _is_lasting(item: Item | None) -> bool:
+    return item is not None and item.expireat is None
 
 
 def _item_name(key: Key) -> str:

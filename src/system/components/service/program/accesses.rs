@@ -12,9 +12,13 @@ use super::{DELAY_MAX, Input, slot_of, values::intern};
 use crate::{
     base::text::sanitize::sanitize,
     blocks::program::json::{Object, unknown},
+    blueprint::architecture::REDIS_KEY,
     engine::observe::work::{Action, ActionEffect, Answer, Selection, Work},
     system::{
-        components::{Ctx, service::Service},
+        components::{
+            Ctx,
+            service::{Service, access_log},
+        },
         prelude::*,
     },
 };
@@ -27,7 +31,11 @@ impl Service {
         ctx: &mut Ctx<'_>,
     ) -> Result<(), String> {
         let id: u64 = effect.required("id")?;
-        let store = Selection::all(intern(&effect.required::<String>("store")?)?);
+        let mut store = Selection::all(intern(&effect.required::<String>("store")?)?);
+        if let Some(key) = effect.optional::<String>("key")? {
+            store.fixed.set(REDIS_KEY.into(), Scalar::Text(intern(&key)?));
+        }
+        let is_refused = effect.optional("refused")? == Some(true);
         let text = sanitize(&effect.required::<String>("text")?);
         let fields = &self.task(task).context.fields;
         let mut action = Action::new(ActionEffect::Read, text.clone(), None, fields);
@@ -41,6 +49,8 @@ impl Service {
         let slot = slot_of(id);
         let call = self.client.next_id();
         let answer = Answer { text: String::new(), is_failure: false };
+        access_log::begin_action(task, slot, || action.clone(), ctx);
+        access_log::end_command(task, slot, None, !is_refused, ctx);
         ctx.note(|| Work::Began { task, slot, call, action });
         ctx.note(|| Work::Answered { task, slot, answer });
         Self::note_request(task, ctx);

@@ -23,7 +23,7 @@ use crate::{
     system::{
         components::{
             Ctx, director, model,
-            service::{Service, item_uses::ItemUses},
+            service::{Service, access_log, item_uses::ItemUses},
         },
         model::{
             messages::{
@@ -147,12 +147,9 @@ impl Service {
             let call = self.client.next_id();
             // The program's own ids count up from 0.
             let slot = slot_of(!call);
-            ctx.note(|| Work::Began {
-                task,
-                slot,
-                call,
-                action: Action { reads, writes, ..action },
-            });
+            let action = Action { reads, writes, ..action };
+            access_log::begin_action(task, slot, || action.clone(), ctx);
+            ctx.note(|| Work::Began { task, slot, call, action });
             sender.action = Some((slot, text.clone()));
         }
         Self::note_request(task, ctx);
@@ -250,6 +247,7 @@ impl Service {
 
         let text = sanitize(output.answer.as_deref().unwrap_or_default());
         let content = command + &text;
+        access_log::end_command(task, slot, Some(&text), output.has_written, ctx);
         ctx.note(|| Work::Answered { task, slot, answer: Answer { text, is_failure: false } });
         if output.has_written {
             self.mark_step(task, "AfterRedis", ctx);

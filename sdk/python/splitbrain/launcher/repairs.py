@@ -1,0 +1,78 @@
+"""The usual repair of each pattern of race, in the words of the project's mapper.
+
+Splitbrain words it in SQL, which remains for a project without a mapper.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from .exchange import MapperName
+from .reports import Finding
+
+
+class _Words(NamedTuple):
+    lock: str
+    #: An assignment that the server computes, with the fields `column` and `change`.
+    increment: str
+    #: The repair of each other pattern. `{lock}` stands for the one above.
+    patterns: dict[str, str]
+
+
+_DJANGO = _Words(
+    lock="read with select_for_update() in transaction.atomic()",
+    increment='write F("{column}") {change}',
+    patterns={
+        "stale save of a whole row": "save(update_fields=[...]) with only the fields that change, "
+        "or {lock}",
+        "stale check": "{lock}, or put the check into filter(...).update(...) and test its result",
+        "check before an insert": "add a UniqueConstraint, and call get_or_create()",
+        "write skew": "lock the rows that the check reads, or their parent, with "
+        "select_for_update() in transaction.atomic()",
+        "update of a deleted row": "{lock}, and handle DoesNotExist",
+        "effect before its commit": "send it from transaction.on_commit()",
+        "effect done twice": "claim the work first with filter(...).update(...), and go on only if "
+        "that returns 1",
+        "deadlock": 'lock the rows in one order first, with select_for_update().order_by("pk")',
+        "half-done request": "write in one transaction.atomic(), and let a task that is retried "
+        "do the rest",
+    },
+)
+_SQLALCHEMY = _Words(
+    lock="read with with_for_update()",
+    increment="assign Model.{column} {change}",
+    patterns={
+        "stale save of a whole row": "assign only the attributes that change, or {lock}",
+        "stale check": "{lock}, or put the check into update().where(...) and test its rowcount",
+        "check before an insert": "add a UniqueConstraint, and use "
+        "insert().on_conflict_do_nothing() or on_conflict_do_update()",
+        "write skew": "lock the rows that the check reads, or their parent, with with_for_update()",
+        "update of a deleted row": "{lock}, and handle a result of None",
+        "effect before its commit": "send it after session.commit()",
+        "effect done twice": "claim the work first with update().where(...), and go on only if its "
+        "rowcount is 1",
+        "deadlock": "lock the rows in one order first, with order_by(Model.id).with_for_update()",
+        "half-done request": "call session.commit() once, and let a task that is retried do the "
+        "rest",
+    },
+)
+_WORDS: dict[MapperName, _Words] = {"django": _DJANGO, "sqlalchemy": _SQLALCHEMY}
+
+
+def repair_of(finding: Finding, mapper: MapperName | None) -> str | None:
+    """Returns None for a finding of no known pattern."""
+    pattern, target = finding.get("pattern"), finding.get("target")
+    if mapper is None or pattern is None or target is None or target["is_key"]:
+        return finding.get("repair")
+
+    words = _WORDS[mapper]
+    if pattern in words.patterns:
+        return words.patterns[pattern].format(lock=words.lock)
+    if pattern != "lost update":
+        return finding.get("repair")
+
+    column, increment = target["column"], target["increment"]
+    if column is None or increment is None:
+        return words.lock
+    change = f"{'-' if increment < 0 else '+'} {abs(increment)}"
+    return f"{words.lock}, or {words.increment.format(column=column, change=change)}"

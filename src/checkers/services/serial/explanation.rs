@@ -1,0 +1,208 @@
+//! Explains a finding from the accesses of its run: the pattern of the race, and the deciding steps.
+//!
+//! ```text
+//!   the differing column, effect or error ──▶ a read that missed a rival's write ──▶ Pattern
+//!                                                        └─▶ that read · that write · the last write
+//! ```
+//!
+//! Limits: rows are matched by their tables and by the plain equalities of a statement. Of several
+//! races in one run, it tells the one that is closest to the difference.
+
+mod crossings;
+mod patterns;
+mod steps;
+
+pub(crate) use patterns::Pattern;
+pub(crate) use steps::Step;
+
+use super::{
+    comparison::{Comparison, Difference},
+    outcome::{Access, Answer, Execution, Outcome, WrittenRow},
+};
+use crate::{
+    base::ids::OpId,
+    engine::observe::trace::finding::{Account, AccountStep},
+};
+
+/// How a finding begins if its accesses fit no pattern.
+const NO_PATTERN: &str = "race of no known pattern";
+
+#[derive(Clone, Debug)]
+pub(crate) struct Explanation {
+    pub(crate) pattern: Option<Pattern>,
+    /// The pattern and the worst difference.
+    pub(crate) headline: String,
+    /// The other differences.
+    pub(crate) further: Vec<String>,
+    /// In the order of time.
+    pub(crate) steps: Vec<Step>,
+    pub(crate) target: Target,
+}
+
+/// What a repair has to protect.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Target {
+    /// Whether it is a key of Redis or of a cache, instead of a row.
+    pub(crate) is_key: bool,
+    pub(crate) column: Option<String>,
+    /// The amount that the losing actor has meant to add to that column.
+    pub(crate) increment: Option<i64>,
+}
+
+/// What a finding has observed.
+pub(super) enum Symptom<'a> {
+    Difference {
+        /// One for each difference, the worst first.
+        sentences: Vec<String>,
+        /// The worst difference of rows or effects.
+        lead: Option<&'a Difference>,
+        /// The requests whose answers differ.
+        answered: Vec<u32>,
+        reference: &'a Outcome,
+    },
+    Error {
+        sentence: String,
+        execution: &'a Execution,
+    },
+    DroppedError {
+        sentence: String,
+        access: &'a Access,
+    },
+    RepeatedWrite {
+        sentence: String,
+        table: &'static str,
+    },
+    RepeatedCall {
+        sentence: String,
+        name: &'static str,
+    },
+}
+
+/// The part of a run that a finding is about.
+struct Scene<'a> {
+    outcome: &'a Outcome,
+    comparison: &'a Comparison<'a>,
+    /// The table, key or effect that differs, or the table of the failed statement.
+    source: Option<&'static str>,
+    /// The differing columns, and their row.
+    columns: Vec<String>,
+    row: Option<&'a WrittenRow>,
+    /// Whether `source` is an effect, and whether that has happened too often.
+    is_effect: bool,
+    is_surplus: bool,
+    /// The statement whose error is the finding, or has caused it.
+    failed: Option<&'a Access>,
+    /// The indexes of the executions whose answers are part of the finding.
+    answered: Vec<usize>,
+    /// The closest serial run, if the outcome differs from it.
+    reference: Option<&'a Outcome>,
+}
+
+pub(super) fn explain(
+    outcome: &Outcome,
+    comparison: &Comparison<'_>,
+    symptom: &Symptom<'_>,
+) -> Explanation {
+    let scene = Scene::of(outcome, comparison, symptom);
+    let diagnosis = scene.diagnose();
+    let (first, further) = match symptom {
+        Symptom::Difference { sentences, .. } => (&sentences[0], sentences[1..].to_vec()),
+        Symptom::Error { sentence, .. }
+        | Symptom::DroppedError { sentence, .. }
+        | Symptom::RepeatedWrite { sentence, .. }
+        | Symptom::RepeatedCall { sentence, .. } => (sentence, Vec::new()),
+    };
+    Explanation {
+        pattern: diagnosis.pattern,
+        headline: format!("{}: {first}", diagnosis.pattern.map_or(NO_PATTERN, Pattern::name)),
+        further,
+        steps: scene.steps(&diagnosis.accesses),
+        target: diagnosis.target,
+    }
+}
+
+impl<'a> Scene<'a> {
+    fn of(outcome: &'a Outcome, comparison: &'a Comparison<'a>, symptom: &Symptom<'a>) -> Self {
+        let mut scene = Self {
+            outcome,
+            comparison,
+            source: None,
+            columns: Vec::new(),
+            row: None,
+            is_effect: false,
+            is_surplus: false,
+            failed: None,
+            answered: Vec::new(),
+            reference: None,
+        };
+        match symptom {
+            Symptom::Difference { lead, answered, reference, .. } => {
+                scene.reference = Some(reference);
+                scene.answered =
+                    answered.iter().filter_map(|it| outcome.request_index(*it)).collect();
+                if let Some(lead) = lead {
+                    scene.focus_on(lead);
+                }
+            }
+            Symptom::Error { execution, .. } => {
+                let mut executions = outcome.executions.iter();
+                let index = executions.position(|it| std::ptr::eq(it, *execution));
+                scene.answered.extend(index);
+                let mut own = index.into_iter().flat_map(|index| outcome.accesses_of(index));
+                let cause = execution.answer().map(Answer::cause);
+                // An execution that never ends has an access without an answer.
+                scene.failed = own.rfind(|it| {
+                    it.ended.is_none() || it.sqlstate().is_some() && it.sqlstate() == cause
+                });
+            }
+            Symptom::DroppedError { access, .. } => scene.failed = Some(access),
+            Symptom::RepeatedWrite { table, .. } => scene.source = Some(table),
+            Symptom::RepeatedCall { name, .. } => {
+                scene.source = Some(name);
+                scene.is_effect = true;
+                scene.is_surplus = true;
+            }
+        }
+        if let Some(failed) = scene.failed {
+            scene.source = failed.began.stores.first().map(|store| store.as_str());
+        }
+        scene
+    }
+
+    fn focus_on(&mut self, lead: &Difference) {
+        self.source = Some(lead.source);
+        self.columns.clone_from(&lead.fields);
+        self.row = lead.row_in(self.outcome);
+        self.is_effect = lead.is_of_effect();
+        self.is_surplus = lead.is_surplus;
+    }
+
+    /// Returns whether an access uses the store that the finding is about. The name of an entry, such
+    /// as `redis.n`, continues that of its store.
+    fn concerns(&self, access: &Access) -> bool {
+        self.source.is_some_and(|source| {
+            let store = source.split('.').next().filter(|_| access.began.item.is_some());
+            access.uses(store.unwrap_or(source))
+        })
+    }
+}
+
+impl Explanation {
+    /// Returns the usual repair, in terms of SQL or of Redis.
+    pub(crate) fn repair(&self) -> Option<String> {
+        self.pattern.map(|pattern| pattern.repair(&self.target))
+    }
+
+    /// Returns it as the reports of a run tell it.
+    pub(super) fn account(&self) -> Option<Account> {
+        let step = |step: &Step| AccountStep {
+            signal: step.signal,
+            node: step.node,
+            request: step.request.map(OpId),
+            actor: step.actor.clone(),
+            predicate: step.predicate(),
+        };
+        let steps: Vec<AccountStep> = self.steps.iter().map(step).collect();
+        (!steps.is_empty()).then(|| Account { summary: self.headline.clone(), steps })
+    }
+}

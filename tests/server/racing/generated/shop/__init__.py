@@ -1,0 +1,1 @@
+"""The models of the generated applications that use Django."""

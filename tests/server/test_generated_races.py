@@ -1,0 +1,70 @@
+"""Generated applications: each race is found with its pattern, and its printed repair passes.
+
+`racing/generated/variations.py` draws them, from SPLITBRAIN_FIRST_SEED on.
+"""
+
+import runpy
+
+import pytest
+from conftest import FIRST_SEED
+from test_fixture import RACING, environment, run  # noqa: F401
+
+FOLDER = RACING / "generated"
+VARIATIONS = runpy.run_path(str(FOLDER / "variations.py"))
+#: Each pattern with each mapper.
+COUNT = len(VARIATIONS["PATTERNS"]) * len(VARIATIONS["MAPPERS"])
+#: The words of each pattern's repair that its repaired version uses, for Django and SQLAlchemy.
+REPAIRS = {
+    "lost update": ("select_for_update()", "with_for_update()"),
+    "stale save of a whole row": ("update_fields", "only the attributes that change"),
+    "check before an insert": ("get_or_create()", "on_conflict_do_nothing()"),
+    "write skew": ("select_for_update()", "with_for_update()"),
+    "update of a deleted row": ("select_for_update()", "with_for_update()"),
+    "effect before its commit": ("transaction.on_commit()", "after session.commit()"),
+    "effect done twice": ("filter(...).update(...)", "update().where(...)"),
+    "deadlock": ('order_by("pk")', "order_by(Model.id)"),
+}
+
+
+@pytest.fixture
+def race(run, environment):  # noqa: F811
+    def race(seed, test, budget):
+        environment["APPLICATION_SEED"] = str(seed)
+        is_django = VARIATIONS["draw"](seed).mapper == "django"
+        options = ["--ds=shop.settings"] if is_django else ["-p", "no:django"]
+        options += ["-p", "pytest_splitbrain", f"--splitbrain-budget={budget}"]
+        return run(FOLDER, *options, f"cases.py::{test}")
+
+    return race
+
+
+@pytest.mark.parametrize("offset", range(COUNT))
+def test_a_race_is_told_with_its_pattern_and_its_repair(race, offset):
+    seed = int(FIRST_SEED) + offset
+    variation = VARIATIONS["draw"](seed)
+    output = race(seed, "test_racy", budget=30)
+
+    # Where an actor drops the error of a constraint, the rows and the answers are right.
+    is_hidden = variation.errors == "drop" and variation.has_constraint
+    is_warning = is_hidden and variation.pattern == "check before an insert"
+    labels = ["VIOLATED", "warning"] if is_warning else ["VIOLATED"]
+    assert any(f"{label} {variation.pattern}: " in output for label in labels), variation
+
+    repair = REPAIRS[variation.pattern][VARIATIONS["MAPPERS"].index(variation.mapper)]
+    assert ("INCR" if variation.stored == "key" else repair) in output, variation
+
+
+@pytest.mark.parametrize("offset", range(COUNT))
+def test_the_repair_passes_without_a_warning(race, offset):
+    seed = int(FIRST_SEED) + offset
+    output = race(seed, "test_repaired", budget=60)
+    assert "= 1 passed in" in output, VARIATIONS["draw"](seed)
+    assert " warning " not in output
+
+
+@pytest.mark.parametrize("offset", range(len(VARIATIONS["MAPPERS"])))
+@pytest.mark.parametrize("name", VARIATIONS["LOOKALIKES"])
+def test_correct_code_that_looks_like_a_race_passes_without_a_warning(race, name, offset):
+    output = race(int(FIRST_SEED) + offset, f"test_lookalike[{name}]", budget=60)
+    assert "= 1 passed in" in output
+    assert " warning " not in output
