@@ -420,7 +420,7 @@ impl<'a> TypedValue<'a> {
         }
     }
 
-    fn as_variant(&self, choices: &[VariantSchema]) -> Vec<String> {
+    fn as_variant(&self, choices: &'static [VariantSchema]) -> Vec<String> {
         if self.node.name.is_some() {
             let is_known = written_variant(choices, self.text, self.node).is_some();
             return if is_known { Vec::new() } else { self.in_other_variants(choices) };
