@@ -64,7 +64,7 @@ pub(crate) use self::{
     schema::*,
     script::has_rows,
     selection::written_selection,
-    shape::{shape_of, tries_lock},
+    shape::{reads_with_lock, shape_of, tries_lock},
     statement::*,
     texts::*,
     value::*,

@@ -17,7 +17,9 @@ mod instance;
 pub(crate) mod json;
 mod setup;
 
-pub(crate) use child::{begin_run, release_child, run_number, with_fresh_child};
+pub(crate) use child::{
+    ChildLoan, begin_run, release_child, run_number, runs_begun, with_fresh_child,
+};
 pub(crate) use instance::{Call, Instance};
 pub(crate) use setup::Setup;
 

@@ -157,6 +157,20 @@ impl Plan {
         }
     }
 
+    /// Makes its runs use only these serial orders, which a search has found to be enough.
+    pub(crate) fn restrict_references(&self, orders: &[SerialOrder]) {
+        let schedule = self.setup.schedule().expect("the scenario has a schedule").clone();
+        let mut outcomes = Table::new();
+        for order in orders {
+            let outcome = self.outcome(&self.setup, schedule.serial(order));
+            outcomes.insert(order.clone(), outcome.map(Arc::new));
+        }
+        let references = Arc::new(References { schedule, outcomes });
+        for check in &self.checks {
+            _ = check.references.set(Some(Arc::clone(&references)));
+        }
+    }
+
     /// Runs every serial order of the scenario's own schedule, if it has one.
     pub(super) fn references(&self) -> Option<Arc<References>> {
         let schedule = self.setup.schedule()?.clone();

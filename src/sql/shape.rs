@@ -21,3 +21,12 @@ pub(crate) fn tries_lock(sql: &str) -> bool {
         || lexemes.iter().any(|lexeme| lexeme.is("NOWAIT"))
         || lexemes.windows(2).any(|pair| pair[0].is("SKIP") && pair[1].is("LOCKED"))
 }
+
+/// Returns whether a statement has a locking clause, such as `FOR UPDATE`, or takes an advisory lock.
+pub(crate) fn reads_with_lock(sql: &str) -> bool {
+    let lexemes: Vec<Lexeme<'_>> = Lexer::new(sql).collect();
+    let mut names = lexemes.iter().filter_map(Lexeme::name);
+    names.any(|name| name.starts_with("pg_advisory_"))
+        || (lexemes.windows(2))
+            .any(|pair| pair[0].is("FOR") && pair[1].is_any(&["UPDATE", "SHARE", "NO", "KEY"]))
+}

@@ -37,7 +37,8 @@ crate::words! {
     /// An execution that has had `after` answers begins an access. `channel` tells its open accesses
     /// apart, and those of one transaction share it. `item` is a key of Redis or of a cache, `fixed`
     /// has the values of each row that it selects, and `shape` is a digest of its code without values.
-    /// `tries_lock` is 1 if it would give up on a lock instead of waiting.
+    /// `locks` is 1 for a read that takes locks, and `tries_lock` if it would give up on a lock
+    /// instead of waiting.
     pub(crate) struct AccessBegan {
         task: u64,
         channel: u64,
@@ -47,6 +48,7 @@ crate::words! {
         item: Option<Symbol>,
         fixed: Fields,
         shape: u64,
+        locks: u16,
         tries_lock: u16,
         text: Symbol,
         place: Option<Symbol>,

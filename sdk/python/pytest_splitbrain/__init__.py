@@ -97,6 +97,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help=f"spend at most this many runs on each `race`; defaults to {search.BUDGET_DEFAULT}",
     )
     group.addoption(
+        "--splitbrain-fail-fast",
+        action="store_true",
+        help="end each `race` at its first failure, as -x does",
+    )
+    group.addoption(
         "--splitbrain-schedule", metavar="ID", help="run only this schedule of a test's `race`"
     )
     group.addoption(

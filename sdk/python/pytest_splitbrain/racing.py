@@ -115,6 +115,7 @@ def _options(config: pytest.Config) -> search.Options:
     option = config.option
     return search.Options(
         budget=option.splitbrain_budget or search.BUDGET_DEFAULT,
+        stops_at_failure=option.splitbrain_fail_fast or option.maxfail == 1,
         schedule=option.splitbrain_schedule,
         is_debugging=option.splitbrain_debug and option.splitbrain_schedule is not None,
         workers=int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)),

@@ -35,6 +35,11 @@ pub(crate) fn begin_run() {
     RUN_NUMBER.set(RUNS_BEGUN.fetch_add(1, Ordering::Relaxed) + 1);
 }
 
+/// Returns a count that grows by one with each run of a system, on any thread.
+pub(crate) fn runs_begun() -> u64 {
+    RUNS_BEGUN.load(Ordering::Relaxed)
+}
+
 /// Tells a child which of its instances belong to one run. It is no part of that run.
 pub(crate) fn run_number() -> u64 {
     RUN_NUMBER.get()
@@ -85,6 +90,18 @@ fn launch(program: &Program) -> Result<(Box<dyn Connection>, String), String> {
 pub(crate) fn release_child() {
     if let Some(child) = CURRENT.with_borrow(Clone::clone).filter(|child| child.is_application()) {
         child.release(PURPOSE.get());
+    }
+}
+
+/// When it is dropped, other threads can have this thread's child, whatever its kind. That saves a
+/// launch where threads are short-lived.
+pub(crate) struct ChildLoan;
+
+impl Drop for ChildLoan {
+    fn drop(&mut self) {
+        if let Some(child) = CURRENT.with_borrow(Clone::clone) {
+            child.release(PURPOSE.get());
+        }
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) use explanation::{Explanation, Step};
 pub(crate) use judge::{
     Acceptance, Breach, Caveats, Damage, Detour, Judgement, judge, orders, placements,
 };
-pub(crate) use outcome::{Answer, Outcome, Role};
+pub(crate) use outcome::{Answer, Outcome, Paths, Role};
 
 use crate::{
     base::{symbol::Symbol, text::plural::plural},
@@ -110,7 +110,8 @@ impl Serial {
     fn judge(&self, references: &References, outcome: &Outcome) -> Result<Judgement, String> {
         let system = self.catalog.blueprint().expect("only a system has a schedule");
         let mut look_up = |order: &SerialOrder| {
-            references.outcomes.get(order).expect("every order has been run").clone()
+            let reference = references.outcomes.get(order).cloned();
+            reference.unwrap_or_else(|| Err("this order has not been run".to_owned()))
         };
         if !is_fault_free(&self.signals) && references.schedule.crash.is_none() {
             return Err(

@@ -10,9 +10,12 @@
 
 mod finding;
 mod output;
+mod progress;
 
 use crate::{
     base::text::source::{EditedText, SyntaxTree},
+    blocks::program::runs_begun,
+    blueprint::schedule::SerialOrder,
     checkers::{serial::Damage, support::verdicts::violated_properties},
     cli::{
         Format,
@@ -33,20 +36,18 @@ use crate::{
     },
     search::{
         block::PanicCatcher,
-        race::{self, Bench, Case, RaceResult, Stage},
+        race::{self, Bench, Case, Options, RaceResult},
         shrink::CapturedRun,
         summary::{program_flags, shell_quote},
     },
 };
 use finding::Finding;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use progress::Progress;
 use std::path::{Path, PathBuf};
 
 /// The default budgets, in runs. One with a program or a real server takes far longer.
 const BUDGET: u64 = 5_000;
 const BUDGET_WITH_PROCESSES: u64 = 1_000;
-/// The time after which a terminal shows progress.
-const PROGRESS_DELAY: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Arguments of `race`.
 #[derive(Debug, clap::Args)]
@@ -55,10 +56,18 @@ pub(crate) struct Arguments {
     #[arg(value_name = "SCENARIO")]
     path: PathBuf,
 
-    /// Number of runs to spend, including the serial ones [default: 5000, or 1000 with --program
-    /// or --postgres]
+    /// The most runs to make, including the serial ones [default: 5000, or 1000 with --program or
+    /// --postgres]
     #[arg(long, value_name = "RUNS", value_parser = count_within::<u64>(1..=10_000_000))]
     budget: Option<u64>,
+
+    /// Stop at the first finding that fails the command.
+    #[arg(short = 'x', long)]
+    fail_fast: bool,
+
+    /// Also run the schedules that are equivalent to others.
+    #[arg(long, hide_short_help = true, env = "SPLITBRAIN_UNREDUCED", value_parser = clap::builder::FalseyValueParser::new())]
+    unreduced: bool,
 
     /// Run only this schedule, which a finding has printed.
     #[arg(long, value_name = "ID", conflicts_with = "budget")]
@@ -93,6 +102,8 @@ struct Report<'a> {
     bench: &'a Bench<'a>,
     budget: u64,
     result: RaceResult,
+    /// The runs that confirm the findings and make their pages, which the budget does not bound.
+    report_runs: u64,
     /// The worst first. Those after crashes may be only warnings.
     findings: Vec<Finding>,
     /// The schedules whose outcomes are right, although their actors did something suspicious.
@@ -143,18 +154,20 @@ fn load_and_race(
         Some(case) => {
             let error = |reason| environment.usage_error(&format!("--schedule {case}: {reason}"));
             bench.validate(case).map_err(error)?;
-            repeat(&bench, case)
+            race::repeat(&bench, case)
         }
-        None => search(&bench, budget, arguments.jobs),
+        None => search(environment, &bench, budget, arguments),
     };
     if is_interrupted() {
         environment.eprint("interrupted: some schedules were not tried\n");
     }
 
+    let runs_before = runs_begun();
     let (mut suspicions, findings): (Vec<Finding>, Vec<Finding>) =
         finding::all(environment, &bench, std::mem::take(&mut result.findings), arguments, catch)?
             .into_iter()
             .partition(|finding| finding.cause.damage == Damage::Suspected);
+    let report_runs = runs_begun() - runs_before;
     // They are mostly further signs of the same race.
     if findings.iter().any(|finding| !finding.is_warning) {
         suspicions.clear();
@@ -165,8 +178,16 @@ fn load_and_race(
              actor writes that column. Its old value would hide a race: load the object in each request"
         )
     }));
-    let report =
-        Report { arguments, plan: &plan, bench: &bench, budget, result, findings, suspicions };
+    let report = Report {
+        arguments,
+        plan: &plan,
+        bench: &bench,
+        budget,
+        result,
+        report_runs,
+        findings,
+        suspicions,
+    };
     environment.print(&match environment.format {
         Format::Human => report.text(),
         Format::Json | Format::Jsonl => format!("{}\n", report.json()),
@@ -201,54 +222,43 @@ fn load_generated(environment: &Environment<'_>, name: &str, text: String) -> Re
     })
 }
 
-fn search(bench: &Bench<'_>, budget: u64, jobs: Option<u16>) -> RaceResult {
+fn search(
+    environment: &Environment<'_>,
+    bench: &Bench<'_>,
+    budget: u64,
+    arguments: &Arguments,
+) -> RaceResult {
     let threads = ThreadPool {
-        count: thread_count(jobs),
+        count: thread_count(arguments.jobs),
         deadline: None,
         jobs_min: 0,
         interrupted: &INTERRUPTED,
     };
-    let style =
-        ProgressStyle::with_template("trying schedules {wide_bar} {pos} of at most {len} runs");
-    let bar = ProgressBar::with_draw_target(Some(budget), ProgressDrawTarget::stderr())
-        .with_style(style.expect("the template is valid"));
-    let on_progress = |runs| {
-        if PROGRESS_DELAY <= bar.elapsed() {
-            bar.set_position(runs);
-        }
+    let progress = Progress::new(environment, arguments, bench, budget);
+    let options = Options {
+        budget,
+        stops_at_failure: arguments.fail_fast,
+        is_reduced: !arguments.unreduced,
+        on_progress: &|runs| progress.show_runs(runs),
+        on_failure: &|case, cause| progress.announce(case, cause),
     };
-    let result = race::race(bench, budget, &threads, &on_progress);
-    bar.finish_and_clear();
-    result
+    race::race(bench, &options, &threads)
 }
 
-fn repeat(bench: &Bench<'_>, case: &Case) -> RaceResult {
-    let trial = bench.try_all(std::slice::from_ref(case)).remove(0);
-    let stage = if case.interference.crash.is_some() { Stage::Crashes } else { Stage::Holds };
-    let missed = "no execution was held or interrupted, because this code has no such place; run \
-                  `race` without `--schedule`";
-    let is_missed = trial.is_undisturbed && trial.causes.is_empty();
-    let doubt = trial.undecided.or(is_missed.then(|| missed.to_owned()));
-    RaceResult {
-        findings: trial.causes.into_iter().map(|cause| (case.clone(), cause)).collect(),
-        participants: case.participants().count(),
-        tried: [(stage, 1)].into(),
-        runs: trial.runs,
-        caveats: trial.caveats,
-        doubts: Vec::from_iter(doubt),
-        ..RaceResult::default()
-    }
-}
-
-/// Runs the scenario of a case in full.
+/// Runs the scenario of a case in full. It is judged by these serial orders, or else by all.
 fn record(
     environment: &Environment<'_>,
     bench: &Bench<'_>,
     case: &Case,
+    references: Option<&[SerialOrder]>,
     catch: &PanicCatcher,
 ) -> Result<(Plan, Run), Code> {
     let text = bench.scenario(case, &[]).expect("the paths are in the text");
     let plan = load_generated(environment, &bench.plan.name, text)?;
+    if let Some(orders) = references {
+        // The run below reports an interrupt.
+        _ = catch(&mut || plan.restrict_references(orders));
+    }
     let run = displayed(CapturedRun::of(&plan, SEED, catch));
     Ok((plan, run))
 }
@@ -264,7 +274,7 @@ fn save(
         environment.eprint(&format!("{} was not written: there is no finding\n", file.display()));
         return Ok(());
     };
-    let (_, run) = record(environment, report.bench, case, catch)?;
+    let (_, run) = record(environment, report.bench, case, None, catch)?;
     let mut violated = violated_properties(&run.judgements);
     violated.retain(|property| *property != PANIC);
     let text = report.bench.scenario(case, &violated).expect("the paths are in the text");
@@ -281,7 +291,7 @@ impl Report<'_> {
     fn exit_code(&self) -> Code {
         let Self { findings, result, .. } = self;
         match findings.iter().any(|finding| !finding.is_warning) {
-            _ if findings.iter().any(Finding::has_diverged) && !is_interrupted() => Code::Diverged,
+            _ if findings.iter().any(Finding::has_diverged) => Code::Diverged,
             true => Code::NotAsExpected,
             false if result.participants == 0 => Code::NothingToRun,
             false if result.doubts.is_empty() && !is_interrupted() => Code::AsExpected,

@@ -41,14 +41,16 @@ impl Finding {
 }
 
 impl Findings {
-    pub(super) fn add(&mut self, case: Case, cause: Cause, sample: &Sample) {
+    /// Returns whether the cause is new.
+    pub(super) fn add(&mut self, case: Case, cause: Cause, sample: &Sample) -> bool {
         let is_same = |known: &&mut Finding| {
             (known.cause.property, known.cause.follows_crash)
                 == (cause.property, cause.follows_crash)
                 && (known.has_subjects_of(&case, &cause, sample) || known.has_schedule_of(&case))
         };
         let Some(known) = self.0.iter_mut().find(is_same) else {
-            return self.0.push(Finding { seen_in: vec![case.clone()], case, cause });
+            self.0.push(Finding { seen_in: vec![case.clone()], case, cause });
+            return true;
         };
         known.seen_in.push(case.clone());
         // A slight difference must not hide a later hold that does more damage.
@@ -58,6 +60,7 @@ impl Findings {
             known.case = case;
             known.cause = cause;
         }
+        false
     }
 
     pub(super) fn into_list(self) -> Vec<(Case, Cause)> {

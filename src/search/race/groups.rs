@@ -21,8 +21,6 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of schedules in one job. Each job repeats the serial runs of its actors.
-const JOB_SIZE_MAX: usize = 32;
 /// The number of the workload's first requests that later states begin with, at most.
 const OPENING_MAX: usize = 6;
 
@@ -33,8 +31,9 @@ type Filter<'a> = dyn Fn(&[Participant]) -> bool + 'a;
 /// The schedules that have the same actors, and so the same serial runs.
 #[derive(Clone)]
 pub(super) struct Group {
-    state: State,
+    pub(super) state: State,
     pub(super) together: Vec<Participant>,
+    /// The likeliest to show a race first.
     pub(super) interferences: Vec<Interference>,
 }
 
@@ -59,18 +58,31 @@ impl Group {
         !bench.repeats_single_actor(&self.state, &self.together)
     }
 
-    pub(super) fn into_jobs(self) -> Vec<Self> {
-        let chunks = self.interferences.chunks(JOB_SIZE_MAX);
-        chunks.filter_map(|chunk| Self::new(&self.state, &self.together, chunk.to_vec())).collect()
+    /// Returns whether it differs from another group at most in the actors that run beforehand.
+    pub(super) fn has_schedules_of(&self, other: &Self) -> bool {
+        self.together == other.together
+            && self.interferences == other.interferences
+            && self.state.refusing == other.state.refusing
+            && self.state.is_pending == other.state.is_pending
     }
 
-    pub(super) fn cases(&self) -> Vec<Case> {
-        let case = |interference: &Interference| Case {
-            state: self.state.clone(),
-            together: self.together.clone(),
-            interference: interference.clone(),
-        };
-        self.interferences.iter().map(case).collect()
+    /// Returns the serial run of its actors, in their order.
+    pub(super) fn undisturbed(&self) -> Case {
+        Case { state: self.state.clone(), together: self.together.clone(), ..Case::default() }
+    }
+
+    /// Removes and returns its first cases.
+    pub(super) fn take(&mut self, count: usize) -> Vec<Case> {
+        let serial = self.undisturbed();
+        let taken = self.interferences.drain(..count.min(self.interferences.len()));
+        taken.map(|interference| Case { interference, ..serial.clone() }).collect()
+    }
+
+    /// Removes the schedules that have only a hold at one of these points, and returns their number.
+    pub(super) fn remove_holds(&mut self, points: &[Point]) -> u64 {
+        let count = self.interferences.len();
+        self.interferences.retain(|it| points.iter().all(|point| *it != hold(&[*point])));
+        (count - self.interferences.len()) as u64
     }
 }
 
@@ -78,19 +90,18 @@ fn hold(points: &[Point]) -> Interference {
     Interference { holds: points.to_vec(), ..Interference::default() }
 }
 
-/// Returns the sites at which a hold lets others change what the next access finds. A hold before a
-/// client's request has done anything would give a serial order.
-fn conflicting_sites<'p>(
-    profile: &'p Profile,
-    others: &'p Footprint,
-) -> impl Iterator<Item = &'p Site> {
+/// Returns the sites at which a hold lets others change what the next access finds, the likeliest to
+/// show a race first. A hold before a client's request has done anything would give a serial order.
+fn conflicting_sites<'p>(profile: &'p Profile, others: &Footprint) -> Vec<&'p Site> {
+    let mut sites = profile.sites_by_promise(others);
     let first = profile.sites.first().map(|site| site.point);
-    profile.sites.iter().filter(move |site| {
-        let conflicts =
-            |footprint: &Footprint| footprint.is_empty() || footprint.conflicts_with(others);
-        Some(site.point) != first
-            && site.next.as_ref().is_some_and(|next| conflicts(&next.footprint))
-    })
+    sites.retain(|site| {
+        let Some(next) = site.next.as_ref().filter(|_| Some(site.point) != first) else {
+            return false;
+        };
+        next.footprint.is_empty() || next.footprint.conflicts_with(others)
+    });
+    sites
 }
 
 /// Returns the groups of lone actors, of actors with their copies, and of the other pairs.
@@ -123,6 +134,7 @@ pub(super) fn holds(
         let only_reads =
             !other.footprint.has_writes() && !bench.has_component(ComponentKind::Cache);
         let sites = conflicting_sites(held, &other.footprint)
+            .into_iter()
             .filter(|site| !(site.is_of_job && only_reads));
         let mut interferences: Vec<Interference> = sites.map(|site| hold(&[site.point])).collect();
         if first <= second {
@@ -186,7 +198,7 @@ pub(super) fn triples(profiles: &Profiles) -> impl Iterator<Item = Group> {
             let is_tried = |site: &&Site| {
                 !site.is_of_job || other.footprint.has_writes() && last.footprint.has_writes()
             };
-            let sites = conflicting_sites(held, &others).filter(is_tried);
+            let sites = conflicting_sites(held, &others).into_iter().filter(is_tried);
             Group::new(
                 &State::default(),
                 &together,
@@ -268,10 +280,7 @@ pub(super) fn later_states(
         jobs.extend(callers.map(|(actor, _)| (state.clone(), *actor)));
     }
 
-    for last in bench.sample.last_before_limits() {
-        let request = |index| Participant::Request(bench.sample.first_like(index));
-        jobs.push((State::after((0..last).map(request).collect()), request(last)));
-    }
+    jobs.extend(limit_states(bench));
 
     let mut seen = BTreeSet::new();
     jobs.retain(|job @ (state, actor)| {
@@ -280,4 +289,11 @@ pub(super) fn later_states(
             && seen.insert(job.clone())
     });
     jobs
+}
+
+/// Lists the states that are one step from a limit, each with the request that takes that step.
+pub(super) fn limit_states(bench: &Bench<'_>) -> Vec<(State, Participant)> {
+    let request = |index| Participant::Request(bench.sample.first_like(index));
+    let lasts = bench.sample.last_before_limits().into_iter();
+    lasts.map(|last| (State::after((0..last).map(request).collect()), request(last))).collect()
 }

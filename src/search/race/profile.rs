@@ -8,7 +8,7 @@
 //! meets in a race.
 
 use crate::{
-    base::symbol::Symbol,
+    base::{order::Order as _, symbol::Symbol},
     blueprint::{Blueprint, events::EventKind, schedule::Point},
     checkers::serial::{Answer, Outcome, Role},
     engine::observe::work::{Action, ActionEffect, Input, Work},
@@ -63,6 +63,16 @@ pub(super) struct Access {
     pub(super) is_autocommit: bool,
     is_write: bool,
     is_call: bool,
+}
+
+/// How likely a hold at a site is to show a race, the likeliest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Promise {
+    /// Before the first write that may depend on a read which others can make stale.
+    FirstWrite,
+    /// Before the first write of a store whose earlier read others can make stale.
+    Overwrite,
+    Other,
 }
 
 impl Footprint {
@@ -184,6 +194,35 @@ impl Profile {
                 }
             }
         }
+    }
+
+    /// Lists its sites, those first at which a hold is likeliest to show a race with `others`.
+    pub(super) fn sites_by_promise(&self, others: &Footprint) -> Vec<&Site> {
+        // The stores that it has read and not yet written, and that the others write.
+        let mut stale = BTreeSet::<Symbol>::new();
+        let mut has_written = false;
+        let mut ranked = Vec::new();
+        for site in &self.sites {
+            let mut promise = Promise::Other;
+            match &site.next {
+                Some(next) if !next.footprint.has_writes() => {
+                    stale.extend(next.footprint.reads.intersection(&others.writes));
+                }
+                Some(next) if !stale.is_empty() => {
+                    if !has_written {
+                        promise = Promise::FirstWrite;
+                    } else if !stale.is_disjoint(&next.footprint.writes) {
+                        promise = Promise::Overwrite;
+                    }
+                    has_written = true;
+                    stale.retain(|store| !next.footprint.writes_to(*store));
+                }
+                _ => {}
+            }
+            ranked.push((promise, site));
+        }
+        ranked.order_by_key(|(promise, _)| *promise);
+        ranked.into_iter().map(|(_, site)| site).collect()
     }
 
     pub(super) fn has_jobs(&self) -> bool {

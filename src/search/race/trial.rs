@@ -1,4 +1,4 @@
-//! Runs one case and judges it, by its serial orders and by the scenario's own checks.
+//! Turns a case into runs, and holds what their judgement has found.
 //!
 //! ```text
 //!   Case ──▶ requests · Schedule ─┬─ run ──▶ Trial { causes }
@@ -7,23 +7,19 @@
 
 use super::{
     Case, Participant, Sample,
-    case::{Interference, State},
+    case::State,
     profile::Profile,
+    serial_runs::{Purpose, Reference, SerialRun},
 };
 use crate::{
     base::{symbol::Symbol, text::source::PathError},
     blueprint::{
         Blueprint,
         architecture::ComponentKind,
-        schedule::{Actor, Schedule, SerialOrder, TOGETHER_MAX},
+        schedule::{Actor, CrashFindings, Point, Schedule, SerialOrder, TOGETHER_MAX},
     },
-    checkers::{
-        FindingKind,
-        serial::{
-            self, Acceptance, Breach, Caveats, Damage, Detour, Explanation, NO_NEW_ERRORS, Outcome,
-            judge,
-        },
-        support::verdicts::violated_properties,
+    checkers::serial::{
+        self, Acceptance, Breach, Caveats, Damage, Detour, Explanation, NO_NEW_ERRORS, Outcome,
     },
     engine::sim::setup::RunSetup,
     scenario::{
@@ -39,8 +35,6 @@ use std::sync::Arc;
 const WAIT_MAX: Duration = Duration::from_secs(10);
 /// The number of times that each timer ticks at the end, at most.
 const FINAL_ROUNDS_MAX: usize = 4;
-/// A hold alone can make any design miss a shorter deadline.
-const DEADLINE_MIN: Duration = Duration::from_secs(1);
 
 /// What all cases of a scenario share.
 pub(crate) struct Bench<'a> {
@@ -50,6 +44,13 @@ pub(crate) struct Bench<'a> {
     /// Whether a test has chosen each request to race, and has no scenario that a user could edit.
     pub(crate) is_test: bool,
     catch: &'a PanicCatcher,
+}
+
+/// The run of one actor from some state.
+pub(super) struct LoneRun {
+    pub(super) profile: Profile,
+    pub(super) run: SerialRun,
+    pub(super) outcome: Arc<Outcome>,
 }
 
 /// The result of one case.
@@ -66,8 +67,14 @@ pub(crate) struct Trial {
     pub(super) inapplicable: Vec<&'static str>,
     /// The scenario's properties that have missed a deadline which a hold alone can exceed.
     pub(super) rushed: Vec<&'static str>,
-    /// Including the serial runs that no earlier case of its job had needed.
-    pub(crate) runs: u64,
+    /// The holds of the same actors that give the same outcome.
+    pub(super) equivalent_holds: Vec<Point>,
+}
+
+impl Trial {
+    pub(super) const fn is_clean(&self) -> bool {
+        self.causes.is_empty() && self.undecided.is_none()
+    }
 }
 
 /// A violated property, and what tells it apart from other violations of that property.
@@ -75,37 +82,43 @@ pub(crate) struct Trial {
 pub(crate) struct Cause {
     pub(crate) property: &'static str,
     pub(crate) damage: Damage,
+    pub(crate) sentence: String,
     pub(crate) subjects: Vec<String>,
     pub(crate) acceptance: Option<Acceptance>,
     pub(crate) explanation: Option<Explanation>,
     pub(crate) follows_crash: bool,
     /// Whether it needs neither a hold nor a crash.
     pub(super) is_serial: bool,
+    /// The serial runs that its judgement has used.
+    pub(crate) references: Vec<SerialOrder>,
 }
 
 impl Cause {
-    fn new(property: &'static str, subject: String, case: &Case) -> Self {
+    pub(super) fn new(property: &'static str, subject: &str, sentence: &str, case: &Case) -> Self {
         let follows_crash = case.interference.crash.is_some();
         Self {
             property,
             damage: if property == NO_NEW_ERRORS { Damage::Error } else { Damage::Data },
-            subjects: vec![subject],
+            sentence: sentence.to_owned(),
+            subjects: vec![subject.to_owned()],
             acceptance: None,
             explanation: None,
             follows_crash,
             is_serial: false,
+            references: Vec::new(),
         }
     }
 
-    fn of_breach(breach: Breach, case: &Case) -> Self {
-        let Breach { property, damage, subjects, acceptance, explanation, .. } = breach;
-        Self {
-            damage,
-            subjects,
-            acceptance,
-            explanation,
-            ..Self::new(property, String::new(), case)
-        }
+    pub(super) fn of_breach(breach: Breach, case: &Case) -> Self {
+        let Breach { property, damage, sentence, subjects, acceptance, explanation, .. } = breach;
+        let plain = Self::new(property, "", &sentence, case);
+        Self { damage, subjects, acceptance, explanation, ..plain }
+    }
+
+    /// Returns whether it leaves the exit code unchanged.
+    pub(crate) fn is_warning(&self, system: &Blueprint) -> bool {
+        self.damage == Damage::Suspected
+            || self.follows_crash && system.race.settings.crashes != CrashFindings::Fail
     }
 }
 
@@ -121,6 +134,13 @@ impl<'a> Bench<'a> {
 
     pub(super) fn has_component(&self, kind: ComponentKind) -> bool {
         self.system().architecture.components.iter().any(|component| component.kind == kind)
+    }
+
+    /// Returns whether no code can see the number of its request. A test's actors have no fields.
+    pub(super) fn may_renumber(&self) -> bool {
+        let code = &self.system().code;
+        let mut fields = code.actions.iter().flat_map(|action| &action.fields_read);
+        self.is_test || !code.has_program() && fields.all(|field| field.as_str() != "request")
     }
 
     /// A timer overlaps itself only if its service has several instances.
@@ -214,7 +234,7 @@ impl<'a> Bench<'a> {
     }
 
     /// Returns the run of a schedule with its signals, or the message of its panic.
-    fn run(
+    pub(super) fn run(
         &self,
         setup: &RunSetup,
         schedule: Schedule,
@@ -233,38 +253,29 @@ impl<'a> Bench<'a> {
         Ok(run.expect("a run that has not panicked has a result"))
     }
 
-    /// An error is a clause that says why the actor cannot take part.
-    pub(super) fn profile(
-        &self,
-        state: &State,
-        participant: Participant,
-    ) -> Result<Profile, String> {
-        let case = Case { state: state.clone(), together: vec![participant], ..Case::default() };
-        let (requests, schedule) = self.arrange(&case);
-        let alone = Schedule { after: Vec::new(), tail: Duration::ZERO, ..schedule };
-        let run = self.run(&self.plan.setup_with(&requests), alone, Recording::Full);
-        let run = run.map_err(|failure| describe_exception(&failure))?;
-        let outcome = Outcome::of(&run.signals, &run.catalog);
-        match outcome.is_complete {
-            true => Ok(Profile::of(&run, &outcome, self.system())),
-            false => Err(describe_remaining_work(&run)),
-        }
+    /// Runs a serial schedule without checks.
+    pub(super) fn outcome(&self, setup: &RunSetup, schedule: &Schedule) -> Reference {
+        let mut outcome = Err(String::new());
+        (self.catch)(&mut || outcome = self.plan.outcome(setup, schedule.clone()))?;
+        outcome.map(Arc::new)
     }
 
-    /// Tries cases that differ only in their holds and crashes.
-    pub(crate) fn try_all(&self, cases: &[Case]) -> Vec<Trial> {
-        let Some(first) = cases.first() else { return Vec::new() };
-        let (requests, schedule) = self.arrange(&first.undisturbed());
-        let setup = self.plan.setup_with(&requests);
-        let mut trials = Trials {
-            bench: self,
-            setup,
-            schedule,
-            references: Table::new(),
-            serial_violations: None,
-            runs: 0,
-        };
-        cases.iter().map(|case| trials.run(case)).collect()
+    /// An error is a clause that says why the actor cannot take part.
+    pub(super) fn run_alone(&self, state: &State, actor: Participant) -> Result<LoneRun, String> {
+        let case = Case { state: state.clone(), together: vec![actor], ..Case::default() };
+        let (requests, schedule) = self.arrange(&case);
+        let alone = Schedule { after: Vec::new(), tail: Duration::ZERO, ..schedule };
+        let run = self.run(&self.plan.setup_with(&requests), alone.clone(), Recording::Full);
+        let run = run.map_err(|failure| describe_exception(&failure))?;
+        let outcome = Outcome::of(&run.signals, &run.catalog);
+        if !outcome.is_complete {
+            return Err(describe_remaining_work(&run));
+        }
+        Ok(LoneRun {
+            profile: Profile::of(&run, &outcome, self.system()),
+            run: SerialRun::new(Purpose::Outcome, &requests, alone),
+            outcome: Arc::new(outcome),
+        })
     }
 
     /// Returns a scenario that has the run of a case, and expects these violations.
@@ -327,95 +338,4 @@ fn describe_remaining_work(run: &Run) -> String {
     let waiting =
         run.waiting.first().map(|(node, work)| format!(" ({}: {work})", run.catalog.node(*node)));
     format!("work remains at the end of the run{}", waiting.unwrap_or_default())
-}
-
-/// The cases of one list of actors.
-struct Trials<'a> {
-    bench: &'a Bench<'a>,
-    setup: RunSetup,
-    /// Without holds and without a crash.
-    schedule: Schedule,
-    references: Table<SerialOrder, Result<Arc<Outcome>, String>>,
-    /// The scenario's own properties that this schedule violates, once that is known.
-    serial_violations: Option<Vec<&'static str>>,
-    runs: u64,
-}
-
-impl Trials<'_> {
-    fn run(&mut self, case: &Case) -> Trial {
-        let Interference { holds, late_hold, crash } = case.interference.clone();
-        let schedule = Schedule { holds, late_hold, crash, ..self.schedule.clone() };
-        self.runs = 1;
-        let mut trial = Trial::default();
-        match self.bench.run(&self.setup, schedule.clone(), Recording::HashOnly) {
-            Ok(run) => {
-                let outcome = Outcome::of(&run.signals, &run.catalog);
-                trial.is_undisturbed = outcome.overlap_count() + outcome.lost_count() == 0;
-                let system = self.bench.system();
-                match judge(system, &schedule, &outcome, &mut |order| self.reference(order)) {
-                    Ok(judgement) => {
-                        trial.causes.extend(
-                            judgement.breaches.into_iter().map(|it| Cause::of_breach(it, case)),
-                        );
-                        trial.caveats = judgement.caveats;
-                        trial.detours = judgement.detours;
-                    }
-                    Err(reason) => trial.undecided = Some(reason),
-                }
-                self.add_own_violations(case, &run, &mut trial);
-            }
-            Err(failure) => self.add_exception(case, describe_exception(&failure), &mut trial),
-        }
-        Trial { runs: self.runs, ..trial }
-    }
-
-    fn reference(&mut self, order: &SerialOrder) -> Result<Arc<Outcome>, String> {
-        let run = || {
-            self.runs += 1;
-            let mut outcome = Err(String::new());
-            (self.bench.catch)(&mut || {
-                outcome = self.bench.plan.outcome(&self.setup, self.schedule.serial(order));
-            })?;
-            outcome.map(Arc::new)
-        };
-        self.references.or_insert_with(order.clone(), run).clone()
-    }
-
-    /// An exception ends its run, so one that a serial order raises too leaves nothing to compare.
-    fn add_exception(&mut self, case: &Case, exception: String, trial: &mut Trial) {
-        let count = case.together.len();
-        let mut orders = serial::orders(count).into_iter().filter(|order| order.len() == count);
-        match orders.find_map(|order| self.reference(&SerialOrder::of(&order)).err()) {
-            Some(reason) => trial.undecided = Some(format!("one at a time, {reason}")),
-            None => {
-                let kind = exception.split(':').next().unwrap_or_default().to_owned();
-                trial.causes.push(Cause::new(NO_NEW_ERRORS, kind, case));
-            }
-        }
-    }
-
-    fn add_own_violations(&mut self, case: &Case, run: &Run, trial: &mut Trial) {
-        for property in violated_properties(&run.judgements) {
-            let finding = run.finding(property);
-            if finding.deadline.is_some_and(|deadline| deadline.limit < DEADLINE_MIN) {
-                trial.rushed.push(property);
-                continue;
-            }
-            let serial_violations = self.serial_violations.get_or_insert_with(|| {
-                self.runs += 1;
-                let serial =
-                    self.bench.run(&self.setup, self.schedule.clone(), Recording::HashOnly);
-                serial.map_or(Vec::new(), |run| violated_properties(&run.judgements))
-            });
-            let cause = Cause::new(property, property.to_owned(), case);
-            match serial_violations.contains(&property) {
-                false => trial.causes.push(cause),
-                true if finding.kind == FindingKind::Occurred => {
-                    trial.causes.push(Cause { is_serial: true, follows_crash: false, ..cause });
-                }
-                // The rest of the workload may be what meets the obligation.
-                true => trial.inapplicable.push(property),
-            }
-        }
-    }
 }

@@ -10,6 +10,8 @@ import json
 import os
 from typing import Literal
 
+from .reports import Finding
+
 #: The environment variable with the path of the folder.
 FOLDER_VARIABLE = "SPLITBRAIN_RACE_FOLDER"
 SCENARIO = "race.ron"
@@ -99,6 +101,10 @@ class Folder:
     def runs(self) -> int:
         """Returns the number of runs that have started."""
         return int(self._read("runs") or 0)
+
+    def found(self) -> list[Finding]:
+        """Returns the failures that the search has found so far. It may be writing the last line."""
+        return [json.loads(line) for line in self._read("found.jsonl").split("\n")[:-1]]
 
     def note_mapper(self, name: MapperName | None) -> None:
         self._write("mapper.json", json.dumps(name))

@@ -82,12 +82,21 @@ def _schedule(findings: Sequence[Finding], mapper: MapperName | None) -> str:
     return "\n".join(lines)
 
 
+def announcement(finding: Finding) -> str:
+    """Tells a failure while the search goes on. Its repair and its report follow at the end."""
+    steps = [f"  {step}" for step in finding["story"]]
+    again = f"{'again':{_LABEL_WIDTH}}{finding['command']}"
+    return "\n".join([_paragraph("found", _headline(finding)), *steps, again])
+
+
 def _count(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def _tried(report: Race) -> str:
-    return f"{_count(sum(report['tried'].values()), 'schedule')} in {_count(report['runs'], 'run')}"
+    schedules, runs = _count(sum(report["tried"].values()), "schedule"), _count(report["runs"], "run")
+    more = report.get("report_runs")
+    return f"{schedules} in {runs}" + (f" and {more} more for this report" if more else "")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -147,8 +156,12 @@ class Wording:
         }
         untried = " and ".join(_count(number, noun) for noun, number in counts.items() if number)
         budget = setting(self.runner, "budget")
+        if untried and report.get("stopped"):
+            untried = f"at least {untried}, because the search was stopped"
+        elif untried:
+            untried = f"{untried}; raise {budget} above {report['budget']}"
         lines = {
-            "untried": untried and f"{untried}; raise {budget} above {report['budget']}",
+            "untried": untried,
             "ignored": _listed(report["ignored"]),
             "allowed": _listed(report["allowed"], "; "),
             "excused": _listed(report["excused"]),

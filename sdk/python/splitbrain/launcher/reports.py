@@ -114,6 +114,9 @@ class _Caveats(TypedDict, total=False):
     warnings: list[Finding]
     uncompared: list[str]
     stale_reads: list[str]
+    report_runs: int
+    #: Whether the first failure has ended it.
+    stopped: bool
 
 
 class Race(_Caveats):

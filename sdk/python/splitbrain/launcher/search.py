@@ -22,6 +22,7 @@ from typing import IO, Literal
 
 from . import command, exchange, findings
 from .command import FailureKind, Result
+from .reports import Finding
 
 BUDGET_DEFAULT = 1000
 #: With fewer migrations, a second import of the project costs more than their cache saves.
@@ -50,6 +51,8 @@ _PR_SET_PDEATHSIG = 1
 @dataclasses.dataclass(frozen=True)
 class Options:
     budget: int = BUDGET_DEFAULT
+    #: Whether the first failure ends the search.
+    stops_at_failure: bool = False
     #: The only schedule to run.
     schedule: str | None = None
     #: Whether that one stops at `breakpoint()`.
@@ -89,6 +92,10 @@ class Progress:
             self._write(f"\x1b7\x1b[?7l\x1b[K {state}\x1b[?7h\x1b8")
         else:
             self._write(f"\n{self._test}: {state} ")
+
+    def announce(self, text: str) -> None:
+        self.clear()
+        self._write(f"\n{self._test}:\n{text}\n")
 
     def clear(self) -> None:
         if self._is_terminal:
@@ -135,6 +142,7 @@ class Search:
             f"--postgres={binaries}" if binaries else "--postgres",
             f"--jobs={max(1, len(os.sched_getaffinity(0)) // self.options.workers)}",
             f"--budget={self.options.budget}" if schedule is None else f"--schedule={schedule}",
+            *(["--fail-fast"] if self.options.stops_at_failure else []),
             *([] if timeout is None else [f"--program-timeout={timeout}s"]),
         ]
 
@@ -160,19 +168,33 @@ class Search:
                 stderr=stderr,
                 preexec_fn=functools.partial(_end_with_parent, prctl, os.getpid()),
             )
+            announced = 0
             try:
                 while process.poll() is None and folder.reason_to_stop() is None:
                     # The test's set-up may have frozen the clock, or mocked `time.sleep`.
                     select.select([], [], [], _POLL_SECONDS)
                     _end_if_orphaned_worker(parent)
+                    announced = self._announce(folder, announced)
                     if not self.options.is_debugging:
                         self.progress.show(self._state(folder.runs()))
+            except KeyboardInterrupt:
+                self._announce(folder, announced)
+                raise
             finally:
                 # Its servers, programs and folders end with it.
                 process.kill()
                 process.wait()
                 self.progress.clear()
             return Result.of(process.returncode, _text_of(stdout), _text_of(stderr))
+
+    def _announce(self, folder: exchange.Folder, announced: int) -> int:
+        """Prints the failures after the first `announced`, and returns the number of all."""
+        found = folder.found()
+        for finding in found[announced:]:
+            if self.description.runner == "unittest":
+                finding["command"] = self._command_with_variable(finding)
+            self.progress.announce(findings.announcement(finding))
+        return len(found)
 
     def _state(self, runs: int) -> str:
         if runs == 0:
@@ -202,14 +224,17 @@ class Search:
             kind = "error"
         return Outcome(kind, wording.failure(), notes=notes)
 
-    def _repeat_with_variable(self, result: Result) -> None:
+    def _command_with_variable(self, finding: Finding) -> str:
         """Splitbrain writes the command of a finding with an option that only pytest has."""
+        variable = f"SPLITBRAIN_SCHEDULE={shlex.quote(finding['schedule'])}"
+        return f"{variable} {shlex.join(self.test_command)}"
+
+    def _repeat_with_variable(self, result: Result) -> None:
         lists = (
             one for race in result.races for one in (race["findings"], race.get("warnings", []))
         )
         for finding in itertools.chain.from_iterable(lists):
-            variable = f"SPLITBRAIN_SCHEDULE={shlex.quote(finding['schedule'])}"
-            written, right = finding["command"], f"{variable} {shlex.join(self.test_command)}"
+            written, right = finding["command"], self._command_with_variable(finding)
             finding["command"] = right
             if finding["report"] is not None:
                 page = Path(finding["report"])

@@ -5,9 +5,11 @@
 //! ```
 
 mod accesses;
+mod equivalence;
 mod reader;
 
 pub(super) use accesses::Access;
+pub(crate) use equivalence::Paths;
 
 use crate::{
     blueprint::{Blueprint, events::EventKind},
@@ -22,7 +24,7 @@ use std::{
 pub(crate) type Values = BTreeMap<String, String>;
 
 /// The result of one run.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
     /// In the order of their start.
     pub(crate) executions: Vec<Execution>,
@@ -51,7 +53,7 @@ pub(crate) struct Outcome {
     pub(super) idle_ticks: u16,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Execution {
     pub(crate) handler: &'static str,
     pub(crate) role: Role,
@@ -88,7 +90,7 @@ pub(crate) enum Role {
     Check,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct End {
     pub(crate) answer: Answer,
     /// The message and the place of a program's exception.
@@ -106,7 +108,7 @@ pub(crate) struct Answer {
     pub(super) sqlstate: Option<String>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct WrittenRow {
     /// `None` if the run has inserted it.
     pub(super) first: Option<Values>,
@@ -115,7 +117,7 @@ pub(super) struct WrittenRow {
 }
 
 /// A committed version of a row.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct RowWrite {
     /// `None` for a deletion.
     pub(super) values: Option<Values>,
@@ -123,7 +125,7 @@ pub(super) struct RowWrite {
     pub(super) signal: Signal,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Effect {
     pub(super) name: &'static str,
     pub(super) request: Option<u32>,
@@ -132,7 +134,7 @@ pub(super) struct Effect {
 }
 
 /// A key of Redis or of a cache. The module `blueprint::schedule` defines its flags.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about the key")]
 pub(super) struct Entry {
     pub(super) write: Effect,
@@ -143,7 +145,7 @@ pub(super) struct Entry {
 }
 
 /// A program has read a value that an object has held since before the run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct StaleRead {
     /// Such as `account.credits`.
     pub(super) column: String,
@@ -152,7 +154,7 @@ pub(super) struct StaleRead {
 }
 
 /// The wall clocks have skipped the rest of a job's delay, which may be no time at all.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Jump {
     pub(super) skipped: Duration,
     pub(super) node: NodeId,

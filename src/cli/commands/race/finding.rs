@@ -9,15 +9,14 @@
 use super::{Arguments, record};
 use crate::{
     base::text::sanitize::sanitize,
-    blueprint::schedule::CrashFindings,
     checkers::{
         CheckResult, Verdict,
-        serial::{Damage, NO_NEW_ERRORS, Step},
+        serial::{Damage, Explanation, NO_NEW_ERRORS, Step},
     },
     cli::{
         commands::run::{expectation, write_page},
         prelude::*,
-        support::divergence::ensure_repeatable,
+        support::{divergence::ensure_repeatable, threads::is_interrupted},
     },
     report::{
         page::{PageOptions, page},
@@ -26,9 +25,10 @@ use crate::{
     scenario::{run::PANIC, schedules},
     search::{
         block::PanicCatcher,
-        race::{Bench, Case, Cause},
+        race::{Bench, Case, Cause, Participant},
     },
 };
+use serde_json::{Value, json};
 use std::rc::Rc;
 
 const NOT_REPEATED: &str = "the violation did not occur when its schedule was run again, so the \
@@ -41,7 +41,7 @@ pub(super) struct Finding {
     pub(super) cause: Cause,
     /// Whether it leaves the exit code unchanged.
     pub(super) is_warning: bool,
-    /// A suspicion violates no property, so no run would show it.
+    /// A suspicion has none, because it violates no property. An interrupt also leaves none.
     rerun: Option<Rc<Rerun>>,
 }
 
@@ -60,13 +60,8 @@ pub(super) fn all(
     arguments: &Arguments,
     catch: &PanicCatcher,
 ) -> Result<Vec<Finding>, Code> {
-    let do_crashes_fail = bench.system().race.settings.crashes == CrashFindings::Fail;
-    let mut findings = Vec::new();
-    for (case, cause) in causes {
-        let is_warning =
-            cause.damage == Damage::Suspected || cause.follows_crash && !do_crashes_fail;
-        findings.push(Finding { case, cause, is_warning, rerun: None });
-    }
+    let mut findings: Vec<Finding> =
+        causes.into_iter().map(|(case, cause)| Finding::new(bench, case, cause)).collect();
     findings.sort_by_key(|it| (it.is_warning, it.cause.follows_crash, it.cause.damage));
 
     let mut reruns: Vec<(Case, Rc<Rerun>)> = Vec::new();
@@ -74,7 +69,14 @@ pub(super) fn all(
         let known = reruns.iter().position(|(case, _)| *case == finding.case);
         let index = known.unwrap_or(reruns.len());
         if known.is_none() {
-            let (plan, run) = record(environment, bench, &finding.case, catch)?;
+            if is_interrupted() {
+                continue;
+            }
+            let references = Some(&finding.cause.references[..]);
+            let (plan, run) = record(environment, bench, &finding.case, references, catch)?;
+            if is_interrupted() {
+                continue;
+            }
             let page = save_page(&plan, &run, &finding.case, index + 1, arguments);
             let page = page.map_err(|error| environment.usage_error(&error))?;
             reruns.push((finding.case.clone(), Rc::new(Rerun { run, page })));
@@ -106,6 +108,10 @@ fn save_page(
 }
 
 impl Finding {
+    pub(super) fn new(bench: &Bench<'_>, case: Case, cause: Cause) -> Self {
+        Self { is_warning: cause.is_warning(bench.system()), case, cause, rerun: None }
+    }
+
     /// Returns its violation in the second run of its case.
     fn result(&self) -> Option<&CheckResult> {
         let property = self.cause.property;
@@ -125,14 +131,16 @@ impl Finding {
     }
 
     pub(super) fn message(&self) -> String {
-        match (&self.cause.explanation, self.result().map(|result| &result.verdict)) {
-            (Some(explanation), _) if !self.has_diverged() => sanitize(&explanation.headline),
-            // An exception's traceback follows its first line.
-            (_, Some(Verdict::Violated(witness))) => {
-                witness.sentence.lines().next().unwrap_or_default().to_owned()
-            }
-            _ => NOT_REPEATED.to_owned(),
+        if self.has_diverged() {
+            return NOT_REPEATED.to_owned();
         }
+        let sentence = match (&self.cause.explanation, self.result().map(|it| &it.verdict)) {
+            (Some(explanation), _) => return sanitize(&explanation.headline),
+            (None, Some(Verdict::Violated(witness))) => &witness.sentence,
+            (None, _) => &self.cause.sentence,
+        };
+        // An exception's traceback follows its first line.
+        sentence.lines().next().unwrap_or_default().to_owned()
     }
 
     /// Returns the message with the name of the property. A pattern says more, so it comes first.
@@ -156,6 +164,55 @@ impl Finding {
                 story.step_lines(Length::Whole).map(|(_, line)| line).collect()
             }),
         }
+    }
+
+    /// Describes its actors, with the numbers that its story gives them.
+    pub(super) fn actors(&self, bench: &Bench<'_>) -> Vec<String> {
+        let mut number = 0;
+        let describe = |(position, participant): (usize, Participant)| {
+            let text = bench.sample.describe(participant);
+            let when = if position < self.case.state.before.len() { " beforehand" } else { "" };
+            if let Participant::Request(_) = participant {
+                number += 1;
+                format!("#{number} {text}{when}")
+            } else {
+                format!("{text}{when}")
+            }
+        };
+        let mut actors: Vec<String> = self.case.participants().enumerate().map(describe).collect();
+        actors.extend(
+            self.case.state.refusing.map(|operation| format!("{operation} refuses every call")),
+        );
+        if self.case.state.is_pending {
+            actors.push("the earlier delayed jobs still wait".to_owned());
+        }
+        actors
+    }
+
+    pub(super) fn json(&self, bench: &Bench<'_>, arguments: &Arguments) -> Value {
+        let acceptance = self.cause.acceptance.as_ref();
+        let explanation = self.cause.explanation.as_ref();
+        let target = explanation.map(|it| {
+            let target = &it.target;
+            json!({"is_key": target.is_key, "column": target.column, "increment": target.increment})
+        });
+        json!({
+            "property": self.cause.property,
+            "severity": if self.is_warning { "warning" } else { "error" },
+            "message": self.message(),
+            "further": self.further(),
+            "pattern": explanation.and_then(|it| Some(it.pattern?.name())),
+            "repair": explanation.and_then(Explanation::repair),
+            "target": target,
+            "subjects": self.cause.subjects,
+            "actors": self.actors(bench),
+            "story": self.steps(),
+            "acceptance": acceptance.map(ToString::to_string),
+            "accepted_by": acceptance.map(|it| json!({it.setting: it.values})),
+            "report": self.page(),
+            "schedule": self.case.to_string(),
+            "command": arguments.command(&self.case),
+        })
     }
 
     fn causal_story(&self) -> Option<Story> {

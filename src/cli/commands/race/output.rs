@@ -16,7 +16,7 @@ use crate::{
         prelude::*,
         support::ci::{CiCase, CiFailure, CiOutcome, CiSuite, line_of},
     },
-    search::race::{Participant, Stage},
+    search::race::Stage,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -69,30 +69,6 @@ fn by_schedule(findings: &[Finding]) -> Vec<Vec<&Finding>> {
 }
 
 impl Report<'_> {
-    /// Describes the actors of a finding, with the numbers that its story gives them.
-    fn actors(&self, finding: &Finding) -> Vec<String> {
-        let mut number = 0;
-        let describe = |(position, participant): (usize, Participant)| {
-            let text = self.bench.sample.describe(participant);
-            let when = if position < finding.case.state.before.len() { " beforehand" } else { "" };
-            if let Participant::Request(_) = participant {
-                number += 1;
-                format!("#{number} {text}{when}")
-            } else {
-                format!("{text}{when}")
-            }
-        };
-        let mut actors: Vec<String> =
-            finding.case.participants().enumerate().map(describe).collect();
-        actors.extend(
-            finding.case.state.refusing.map(|operation| format!("{operation} refuses every call")),
-        );
-        if finding.case.state.is_pending {
-            actors.push("the earlier delayed jobs still wait".to_owned());
-        }
-        actors
-    }
-
     /// Tells the findings of one schedule as one, with the story of the worst.
     fn finding_text(&self, findings: &[&Finding]) -> String {
         let worst = findings[0];
@@ -102,7 +78,7 @@ impl Report<'_> {
         for further in worst.further().iter().cloned().chain(others) {
             text += &labelled("also", &further);
         }
-        text += &labelled("actors", &self.actors(worst).join("; "));
+        text += &labelled("actors", &worst.actors(self.bench).join("; "));
         text.extend(worst.steps().iter().map(|line| format!("  {line}\n")));
 
         if let Some(repair) = worst.cause.explanation.as_ref().and_then(Explanation::repair) {
@@ -115,32 +91,6 @@ impl Report<'_> {
             );
         }
         text + &format!("{:LABEL_WIDTH$}{}\n", "again", self.arguments.command(&worst.case))
-    }
-
-    fn finding_json(&self, finding: &Finding) -> Value {
-        let acceptance = finding.cause.acceptance.as_ref();
-        let explanation = finding.cause.explanation.as_ref();
-        let target = explanation.map(|it| {
-            let target = &it.target;
-            json!({"is_key": target.is_key, "column": target.column, "increment": target.increment})
-        });
-        json!({
-            "property": finding.cause.property,
-            "severity": if finding.is_warning { "warning" } else { "error" },
-            "message": finding.message(),
-            "further": finding.further(),
-            "pattern": explanation.and_then(|it| Some(it.pattern?.name())),
-            "repair": explanation.and_then(Explanation::repair),
-            "target": target,
-            "subjects": finding.cause.subjects,
-            "actors": self.actors(finding),
-            "story": finding.steps(),
-            "acceptance": acceptance.map(ToString::to_string),
-            "accepted_by": acceptance.map(|it| json!({it.setting: it.values})),
-            "report": finding.page(),
-            "schedule": finding.case.to_string(),
-            "command": self.arguments.command(&finding.case),
-        })
     }
 
     /// Lists the ignored names. Those of the default count only if the system has such a table.
@@ -209,7 +159,10 @@ impl Report<'_> {
         let states =
             (0 < result.unexamined_states).then(|| plural(result.unexamined_states, "later state"));
         let untried = listed(schedules.into_iter().chain(states), " and ")?;
-        Some(format!("{untried}; raise `--budget` above {}", self.budget))
+        Some(match result.is_stopped {
+            true => format!("at least {untried}, because the search was stopped"),
+            false => format!("{untried}; raise `--budget` above {}", self.budget),
+        })
     }
 
     fn conclusion(&self) -> (&'static str, String) {
@@ -263,12 +216,15 @@ impl Report<'_> {
         }
 
         let (verdict, conclusion) = self.conclusion();
-        let tried = format!(
+        let mut tried = format!(
             "{}, from {}, in {}",
             describe_counts(&result.tried),
             plural(result.participants, "distinct actor"),
             plural(result.runs, "run")
         );
+        if 0 < self.report_runs {
+            tried += &format!(" and {} more for this report", self.report_runs);
+        }
         let doubts = result.doubts.iter().filter(|_| verdict != "undecided");
         let excused = listed(&result.caveats.excused, ", ").map(|requests| {
             format!(
@@ -302,7 +258,7 @@ impl Report<'_> {
             counts.iter().map(|(stage, count)| (stage_name(*stage).0, *count)).collect()
         };
         let findings = |findings: &[Finding]| -> Vec<Value> {
-            findings.iter().map(|finding| self.finding_json(finding)).collect()
+            findings.iter().map(|finding| finding.json(self.bench, self.arguments)).collect()
         };
         // Releases had all of these in one list.
         let left_out = [self.left_out(), self.uncompared()].concat();
@@ -315,7 +271,10 @@ impl Report<'_> {
             "warnings": findings(&self.suspicions),
             "actors": result.participants,
             "runs": result.runs,
+            "report_runs": self.report_runs,
             "budget": self.budget,
+            "stopped": result.is_stopped,
+            "equivalent": result.equivalent,
             "tried": counts(&result.tried),
             "untried": counts(&result.untried),
             "unexamined_states": result.unexamined_states,

@@ -101,6 +101,7 @@ fn described_statement(
     // The text of an application's statement is abridged.
     let sql = statement.wire().map_or(action.text, |request| request.content.whole_text());
     access.shape = hash_text(&format!("{} {:?}", sql::shape_of(&sql), access.place));
+    access.locks = sql::reads_with_lock(&sql).into();
     access.tries_lock = sql::tries_lock(&sql).into();
     access
 }
@@ -133,6 +134,7 @@ fn described(task: u64, channel: Channel, after: u32, action: &Action) -> Access
         stores,
         item,
         fixed,
+        locks: 0,
         // A write of a key fails only if it has a condition, as `SET NX` does.
         tries_lock: (item.is_some() && kind == AccessKind::Write).into(),
         text: Symbol::new(text),

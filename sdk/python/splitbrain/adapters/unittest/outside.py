@@ -52,6 +52,7 @@ def _search(case: unittest.TestCase, output: Path) -> Search:
     )
     options = Options(
         budget=_number("BUDGET") or BUDGET_DEFAULT,
+        stops_at_failure=_variable("FAIL_FAST") not in ("", "0") or _fails_fast(case),
         schedule=_variable("SCHEDULE") or None,
         is_debugging=bool(_variable("SCHEDULE") and os.environ.get(command.DEBUG_VARIABLE)),
         timeout_seconds=_number("TIMEOUT"),
@@ -88,6 +89,12 @@ def _kept_arguments() -> list[str]:
         if argument.startswith("--settings") or previous == "--settings":
             kept.append(argument)
     return kept
+
+
+def _fails_fast(case: unittest.TestCase) -> bool:
+    """Returns whether the runner has the option `--failfast`."""
+    result = getattr(getattr(case, "_outcome", None), "result", None)
+    return bool(getattr(result, "failfast", False))
 
 
 def _variable(name: str) -> str:

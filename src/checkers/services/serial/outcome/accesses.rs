@@ -19,7 +19,7 @@ use crate::{
 /// The SQLSTATE of `NOWAIT`, and of a `lock_timeout`.
 const LOCK_NOT_AVAILABLE: &str = "55P03";
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Access {
     /// An index into the outcome's executions.
     pub(crate) execution: usize,
@@ -30,7 +30,8 @@ pub(crate) struct Access {
     pub(crate) signal: Signal,
     /// The answer after which others can see its changes.
     pub(crate) commit: Option<Signal>,
-    is_in_transaction: bool,
+    /// The time of its commit or its rollback.
+    pub(super) transaction_end: Option<Time>,
 }
 
 impl Access {
@@ -135,7 +136,7 @@ impl Outcome {
             started_at: signal.at,
             signal,
             commit: None,
-            is_in_transaction: true,
+            transaction_end: None,
         });
     }
 
@@ -143,11 +144,11 @@ impl Outcome {
         let execution = self.racing_execution(node, ended.task);
         let mut transaction: Vec<&mut Access> = (self.accesses.iter_mut())
             .filter(|it| Some(it.execution) == execution && it.began.channel == ended.channel)
-            .filter(|it| it.is_in_transaction)
+            .filter(|it| it.transaction_end.is_none())
             .collect();
         if ended.transaction != Transaction::Open {
             for access in &mut transaction {
-                access.is_in_transaction = false;
+                access.transaction_end = Some(signal.at);
                 access.commit = (ended.transaction == Transaction::Committed).then_some(signal);
             }
         }

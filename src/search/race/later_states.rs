@@ -1,0 +1,177 @@
+//! Tries the pairs and crashes again from later states, unless these repeat an earlier state.
+//!
+//! ```text
+//!   states ──each actor alone──▶ groups ──each serial order──▶ new paths? ──▶ its schedules
+//! ```
+//!
+//! A state repeats another for a group if the actors take the same paths, and change the same
+//! columns, in every serial order. A state next to a limit is always tried: a check before an atomic
+//! decrement oversells only at the last item.
+
+use super::{
+    Participant, Search, Stage,
+    case::State,
+    groups::{self, Group, Profiles},
+    serial_runs::{Purpose, SerialRun},
+};
+use crate::{
+    blueprint::schedule::SerialOrder,
+    checkers::serial::{self, Paths},
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The share of the remaining budget that may go into running single actors from later states.
+const PROFILING_DIVISOR: u64 = 4;
+/// The number of groups whose serial orders run before any of their schedules does.
+const BATCH_SIZE: usize = 32;
+
+/// The groups of the later states.
+#[derive(Default)]
+pub(super) struct LaterGroups {
+    /// Those with an actor that, alone, takes another path than it did from the initial state.
+    pub(super) changed: Vec<Group>,
+    pub(super) unchanged: Vec<Group>,
+}
+
+impl LaterGroups {
+    pub(super) fn has_holds(&self) -> bool {
+        self.changed.iter().chain(&self.unchanged).any(Group::has_holds)
+    }
+}
+
+/// The groups that have been tried, by their actors.
+#[derive(Default)]
+pub(super) struct Precedents(BTreeMap<Vec<Participant>, Vec<Precedent>>);
+
+struct Precedent {
+    group: Group,
+    /// One for each serial order. Those of the initial state are found when they are first needed.
+    paths: Option<Vec<Paths>>,
+}
+
+impl Precedents {
+    pub(super) fn add_initial(&mut self, groups: &[Group]) {
+        for group in groups {
+            self.add(group, None);
+        }
+    }
+
+    fn add(&mut self, group: &Group, paths: Option<Vec<Paths>>) {
+        let precedent = Precedent { group: group.clone(), paths };
+        self.0.entry(group.together.clone()).or_default().push(precedent);
+    }
+
+    /// Lists those that differ from a group only in the requests that have run before.
+    fn like<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = &'a Precedent> {
+        let precedents = self.0.get(&group.together).into_iter().flatten();
+        precedents.filter(|precedent| precedent.group.has_schedules_of(group))
+    }
+}
+
+impl Search<'_> {
+    pub(super) fn later_groups(
+        &mut self,
+        participants: &[Participant],
+        initial: &Profiles,
+    ) -> LaterGroups {
+        let jobs = groups::later_states(self.bench, participants, initial);
+        let affordable = jobs.len().min((self.runs.remaining() / PROFILING_DIVISOR) as usize);
+        let unexamined: BTreeSet<&State> = jobs[affordable..].iter().map(|(it, _)| it).collect();
+        self.result.unexamined_states = unexamined.len();
+
+        let mut later = LaterGroups::default();
+        for (state, affected) in self.profile(&jobs[..affordable]) {
+            let mut with_new_path = BTreeSet::new();
+            for (actor, profile) in &affected {
+                if initial.get(actor).is_none_or(|before| before.path != profile.path) {
+                    with_new_path.insert(*actor);
+                }
+            }
+            let mut profiles = initial.clone();
+            profiles.extend(affected.clone());
+
+            let is_new =
+                |actors: &[Participant]| actors.iter().any(|it| with_new_path.contains(it));
+            later.changed.extend(groups::holds(self.bench, &state, &profiles, &is_new));
+            later.changed.extend(groups::crashes(&state, &profiles, &is_new));
+            if state.refusing.is_none() {
+                later.unchanged.extend(groups::holds(self.bench, &state, &profiles, &|actors| {
+                    !is_new(actors) && actors.iter().any(|it| affected.contains_key(it))
+                }));
+            }
+        }
+        later
+    }
+
+    pub(super) fn try_later_groups(&mut self, groups: Vec<Group>) {
+        let groups = self.admit(groups);
+        if !self.options.is_reduced {
+            return self.try_groups(Stage::LaterStates, groups);
+        }
+        let limits = groups::limit_states(self.bench);
+        for batch in groups.chunks(BATCH_SIZE) {
+            if 0 < self.runs.remaining() {
+                self.run_serial_orders(batch);
+            }
+            let mut new = Vec::new();
+            for group in batch {
+                if self.is_repetition(group) && limits.iter().all(|(it, _)| *it != group.state) {
+                    self.result.equivalent += group.interferences.len() as u64;
+                } else {
+                    new.push(group.clone());
+                }
+            }
+            self.try_groups(Stage::LaterStates, new);
+        }
+    }
+
+    /// Runs the serial orders of these groups and of their precedents, where they are not known.
+    fn run_serial_orders(&mut self, groups: &[Group]) {
+        let mut runs = Vec::new();
+        for group in groups {
+            let unknown = self.precedents.like(group).filter(|it| it.paths.is_none());
+            for group in unknown.map(|precedent| &precedent.group).chain([group]) {
+                runs.extend(self.serial_orders(group));
+            }
+        }
+        runs.retain(|run| self.serial_runs.renumbered_outcome(run).is_none());
+        self.run_serially(runs.iter().collect());
+    }
+
+    fn serial_orders(&self, group: &Group) -> Vec<SerialRun> {
+        let (requests, schedule) = self.bench.arrange(&group.undisturbed());
+        let count = group.together.len();
+        let mut runs = Vec::new();
+        for order in serial::orders(count).iter().filter(|order| order.len() == count) {
+            let serial = schedule.serial(&SerialOrder::of(order));
+            runs.push(SerialRun::new(Purpose::Outcome, &requests, serial));
+        }
+        runs
+    }
+
+    /// Returns `None` unless each serial order has run to its end.
+    fn paths_of(&self, group: &Group) -> Option<Vec<Paths>> {
+        let mut paths = Vec::new();
+        for run in self.serial_orders(group) {
+            let outcome = self.serial_runs.renumbered_outcome(&run)?.ok()?;
+            paths.push(outcome.is_complete.then(|| outcome.paths())?);
+        }
+        Some(paths)
+    }
+
+    /// Returns whether a group repeats a precedent. If it does not, it becomes one.
+    fn is_repetition(&mut self, group: &Group) -> bool {
+        if self.runs.remaining() == 0 {
+            return false;
+        }
+        let Some(paths) = self.paths_of(group) else { return false };
+        let is_repetition = self.precedents.like(group).any(|precedent| match &precedent.paths {
+            Some(known) => *known == paths,
+            None => self.paths_of(&precedent.group).is_some_and(|known| known == paths),
+        });
+        if !is_repetition {
+            self.precedents.add(group, Some(paths));
+        }
+        is_repetition
+    }
+}
