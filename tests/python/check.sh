@@ -44,7 +44,7 @@ lint() {
     done
     "$bin/ruff" check --no-cache --config "$CONFIG" tests/server book/recipes/{http_clients,fastapi}
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/server book/recipes/{http_clients,fastapi}
-    "$bin/mypy" --config-file "$CONFIG" tests/server/benchmark.py
+    "$bin/mypy" --config-file "$CONFIG" tests/server/{benchmark,race_benchmark}.py
     "$bin/mypy" --config-file "$CONFIG" --allow-untyped-decorators book/recipes/{http_clients,fastapi}
     "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['tests/conformance']" tests/conformance
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/conformance

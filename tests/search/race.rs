@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod comparison;
+mod cost;
 mod findings;
 mod generated;
 mod trust;
@@ -21,6 +22,11 @@ const WITHDRAW: &str = r#"(on: Request("act"), do: [Transaction([
     If(when: "$balance < 60", then: [Refuse("insufficient_funds")]),
     Sql("UPDATE accounts SET balance = balance - 60 WHERE id = 1"),
 ])])"#;
+
+/// The shipped systems with a race. Each has a twin, whose name ends with `_repaired`.
+const SHIPPED: &str = "batch_upserts check_then_insert early_webhook foreign_key_deadlock \
+    job_before_commit job_table lost_deposit opposite_transfers outbox_cursor reconciliation_race \
+    retry_job serializable_no_retry webhook_order write_skew";
 
 /// A system without checks. Its clients call `app.act` with `k` 1 and 2, and then `app.other`, if any.
 #[derive(Clone, Copy, Default)]
@@ -315,10 +321,7 @@ fn shipped_failures_are_found_without_their_rules_and_their_repairs_pass() {
     // The repair of `check_then_insert` lets the unique violation reach the client, and that of
     // `webhook_order` assumes that a customer's requests do not overlap.
     let failing_twins = ["check_then_insert", "webhook_order"];
-    let names = "batch_upserts check_then_insert early_webhook foreign_key_deadlock job_before_commit job_table \
-                 lost_deposit opposite_transfers outbox_cursor reconciliation_race retry_job \
-                 serializable_no_retry webhook_order write_skew";
-    for name in names.split_whitespace() {
+    for name in SHIPPED.split_whitespace() {
         assert!(!race(name).is_empty(), "{name}");
         let of_twin = race(&format!("{name}_repaired"));
         assert_eq!(of_twin.is_empty(), !failing_twins.contains(&name), "{name}: {of_twin:?}");

@@ -52,7 +52,9 @@ def measure(build: Build, case: Case, command: list[str], cache: str) -> Seconds
     return time_command(build, case.folder, words, cache)
 
 
-def time_command(build: Build, folder: Path, command: list[str], cache: str) -> Seconds:
+def time_command(
+    build: Build, folder: Path, command: list[str], cache: str, codes: tuple[int, ...] = (0, 1)
+) -> Seconds:
     def used() -> float:
         usage = resource.getrusage(resource.RUSAGE_CHILDREN)
         return usage.ru_utime + usage.ru_stime
@@ -69,7 +71,7 @@ def time_command(build: Build, folder: Path, command: list[str], cache: str) -> 
         check=False,
     )
     wall = time.monotonic() - before.wall
-    assert done.returncode in (0, 1), done.stdout + done.stderr
+    assert done.returncode in codes, done.stdout + done.stderr
     with contextlib.suppress(ChildProcessError):
         while True:
             os.wait()
@@ -108,15 +110,6 @@ def report_speed(builds: list[Build], case: Case, rounds: int) -> None:
         )
         ratios = "".join(f", {ours / other:.2f} times {other:.2f}" for other in others)
         print(f"  {name}: {ours:.2f}{ratios}", flush=True)
-
-
-def report_race(build: Build, python: Path) -> None:
-    """Times the starter's test, which finds both of its bugs."""
-    command = [str(python), "-m", "pytest", "-p", "no:cacheprovider"]
-    with tempfile.TemporaryDirectory() as cache:
-        for name in ("first", "second"):
-            seconds = time_command(build, ROOT / "sdk/python/templates/app", command, cache)
-            print(f"the starter's test, {name} command: {seconds.cpu:.1f} CPU seconds", flush=True)
 
 
 def megabytes_in_use(pid: int, folder: Path) -> tuple[float, float]:
@@ -182,7 +175,6 @@ def main() -> None:
         write_banks(folder)
         cases = [Case(folder, [scenario], 16 * scale) for scenario in ("bank.ron", "repaired.ron")]
         if arguments.python:
-            report_race(builds[0], arguments.python)
             starter = ["shop.ron", "--program", f"{arguments.python} sim.py"]
             oscar = ["oscar.ron", "--program", f"{arguments.python} oscar_sim.py"]
             cases.append(Case(ROOT / "sdk/python/templates/app", starter, 8 * scale))

@@ -12,7 +12,7 @@ use crate::{
 use splitbrain::base::digest::hash_text;
 use std::fs;
 
-fn numbers(count: u64) -> Vec<u64> {
+pub(super) fn numbers(count: u64) -> Vec<u64> {
     let first = rng_seed(0);
     (first..first + count).collect()
 }
@@ -50,13 +50,13 @@ fn a_planted_race_is_found_and_its_correct_version_passes() {
     assert_eq!(wrong.into_iter().flatten().collect::<Vec<_>>(), [""; 0]);
 }
 
-const SCHEMA: &str = "
+pub(super) const SCHEMA: &str = "
     CREATE TABLE stock (id int PRIMARY KEY, n int, changed timestamptz); INSERT INTO stock VALUES (1, 2), (2, 1);
     CREATE TABLE orders (id serial PRIMARY KEY, k int, n int, token uuid DEFAULT gen_random_uuid());
     CREATE TABLE lines (id serial PRIMARY KEY, parent int REFERENCES orders ON DELETE CASCADE, made timestamptz DEFAULT now());
     CREATE TABLE names (k int PRIMARY KEY, owner int);";
 
-const STEPS: [&str; 12] = [
+pub(super) const STEPS: [&str; 12] = [
     r#"Sql("SELECT n FROM stock WHERE id = $k"), Sql("UPDATE stock SET n = $n - 1 WHERE id = $k")"#,
     r#"Sql("SELECT n FROM stock WHERE id = 3 - $k"), If(when: "$n < 1", then: [Refuse("sold_out")])"#,
     r#"Sql("UPDATE stock SET n = n * 2, changed = now() WHERE id = 3 - $k")"#,

@@ -1,0 +1,68 @@
+"""A test with `race` stays within its budget, and tells a failure as soon as it is found."""
+
+import re
+import signal
+import subprocess
+
+import pytest
+from test_fixture import PYTEST, environment, run  # noqa: F401
+
+LONG_REQUEST = """
+import psycopg
+
+def test_it(race):
+    with psycopg.connect() as db:
+        db.execute("CREATE TABLE gauge AS SELECT id, 0 AS level FROM generate_series(1, 30) id")
+
+    def raise_all():
+        with psycopg.connect(autocommit=True) as db:
+            for key in range(1, 31):
+                {}
+
+    race(raise_all, crashes="off")
+"""
+ATOMIC = 'db.execute("UPDATE gauge SET level = level + 1 WHERE id = %s", [key])'
+RACY = """level = db.execute("SELECT level FROM gauge WHERE id = %s", [key]).fetchone()[0]
+                db.execute("UPDATE gauge SET level = %s WHERE id = %s", [level + 1, key])"""
+PLUGINS = ("-p", "pytest_splitbrain", "-p", "no:django")
+
+
+@pytest.fixture
+def racy(tmp_path):
+    (tmp_path / "test_it.py").write_text(LONG_REQUEST.format(RACY))
+    return tmp_path
+
+
+def started_runs(folder):
+    return int((folder / "base/race0/runs").read_text())
+
+
+def test_no_run_starts_beyond_the_budget(run, tmp_path):  # noqa: F811
+    (tmp_path / "test_it.py").write_text(LONG_REQUEST.format(ATOMIC))
+    output = run(tmp_path, *PLUGINS, "--splitbrain-budget=6", "--basetemp=base")
+    assert "the budget ended before every pair was tried" in output
+    assert " in 6 runs" in output
+    assert 0 < started_runs(tmp_path) <= 6
+
+
+@pytest.mark.parametrize("option", ["-x", "--splitbrain-fail-fast"])
+def test_the_first_failure_ends_the_search_and_its_report_is_counted(run, racy, option):  # noqa: F811
+    output = run(racy, *PLUGINS, option, "--basetemp=base")
+    assert "VIOLATED lost update" in output
+    assert "because the search was stopped" in output
+    runs, more = map(int, re.search(r"in (\d+) runs and (\d+) more", output).groups())
+    assert runs <= 15
+    assert runs < started_runs(racy) <= runs + more
+
+
+def test_a_failure_is_printed_while_the_search_goes_on(racy, environment):  # noqa: F811
+    with subprocess.Popen(
+        [*PYTEST, *PLUGINS], cwd=racy, env=environment, stderr=subprocess.PIPE, text=True
+    ) as process:
+        printed = ""
+        while "\nagain " not in printed and (line := process.stderr.readline()):
+            printed += line
+        process.send_signal(signal.SIGINT)
+        assert process.wait() == pytest.ExitCode.INTERRUPTED
+    assert "found     lost update" in printed
+    assert "reads  level 0" in printed
