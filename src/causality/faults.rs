@@ -20,6 +20,9 @@ use crate::{
 };
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
+/// The number of a disk's latest faults that may explain what a restart finds.
+const DISK_FAULTS_MAX: usize = 2;
+
 pub(crate) type Period = RangeInclusive<Time>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -130,7 +133,7 @@ impl<'a> Faults<'a> {
             }
             FaultKind::Crash(_) if fault.until < Time::MAX => {
                 let earlier = self.at(NodeId(who.0), at..=fault.until).rev();
-                earlier.filter(|(_, it)| it.kind == FaultKind::Disk).take(2).collect()
+                earlier.filter(|(_, it)| it.kind == FaultKind::Disk).take(DISK_FAULTS_MAX).collect()
             }
             _ => Vec::new(),
         };

@@ -189,7 +189,7 @@ pub(crate) struct Lifeline(Vec<(Time, LifelineStatus)>);
 impl Lifeline {
     /// Returns the node's state at the given time.
     pub(crate) fn at(&self, at: Time) -> LifelineStatus {
-        match self.0.partition_point(|change| change.0 <= at) {
+        match self.0.partition_point(|(since, _)| *since <= at) {
             0 => LifelineStatus::Running,
             after => self.0[after - 1].1,
         }
@@ -216,6 +216,8 @@ impl RunSpans {
         let doubts = self.in_doubt.iter().filter(|span| span.subject.node == node);
         doubts.for_each(|span| add(LifelineStatus::InDoubt, span.since, span.until));
         changes.order();
+
+        // The number of open spans of each status.
         let mut open = [1, 0, 0, 0];
         let mut line = Lifeline(Vec::new());
         for (at, status, change) in changes {
@@ -233,10 +235,10 @@ impl Lifeline {
         let is_open = |status: &LifelineStatus| 0 < open[*status as usize];
         let most_severe =
             MOST_SEVERE_FIRST.into_iter().find(is_open).unwrap_or(LifelineStatus::Running);
-        if self.0.last().is_some_and(|latest| latest.0 == at) {
+        if self.0.last().is_some_and(|(since, _)| *since == at) {
             self.0.pop();
         }
-        if self.0.last().map_or(LifelineStatus::Running, |latest| latest.1) != most_severe {
+        if self.0.last().map_or(LifelineStatus::Running, |(_, status)| *status) != most_severe {
             self.0.push((at, most_severe));
         }
     }

@@ -119,7 +119,9 @@ pub(super) fn of_payload(fields: &PayloadFields) -> Vec<Subject> {
             // A batch repeats one field. Another field names, for example, the writer of a version.
             (_, FieldValue::Op(OpId(id)) | FieldValue::Txn(TxnId(id))) => {
                 let is_own = *request_field.get_or_insert(name) == name;
-                subjects.extend(is_own.then_some(Subject::Request(id.into())));
+                if is_own {
+                    subjects.push(Subject::Request(id.into()));
+                }
             }
             ("key", FieldValue::Int(number)) => key = Some(number),
             ("value", FieldValue::Int(value)) => {

@@ -109,13 +109,13 @@ pub(super) fn is_named(cited: &CitedEvent, name: Symbol) -> bool {
     let value = EventValue::from(name);
     cited.name == name
         || cited.name.split('.').any(|part| part == name)
-        || cited.fields.iter().any(|field| field.1 == value)
+        || cited.fields.iter().any(|(_, listed)| *listed == value)
 }
 
 /// Returns how well an event fits a citation. One simulation event can report several commits.
 pub(super) fn fit(event: &Event, cited: &CitedEvent) -> usize {
     let is_listed = |(name, value): &&(Symbol, EventValue)| {
-        cited.fields.iter().any(|field| field.0 == name.as_str() && field.1 == *value)
+        cited.fields.iter().any(|(field, listed)| *field == name.as_str() && listed == value)
     };
     event.fields.iter().filter(is_listed).count() + usize::from(is_named(cited, event.name))
 }

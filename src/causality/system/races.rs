@@ -38,7 +38,9 @@ impl SystemGraph<'_> {
             let writer = activity.writer(index);
             if writer.is_some_and(|writer| writer.execution == place.execution) {
                 // What follows the execution's own write of an item is ordered after it.
-                own.extend((writer != Some(place)).then_some(version));
+                if writer != Some(place) {
+                    own.push(version);
+                }
                 continue;
             }
             if own.iter().any(|own| own.is_of_item(version))
@@ -86,37 +88,42 @@ impl SystemGraph<'_> {
 
     /// Returns the version that a write replaced without reading it, if a later request wrote that.
     pub(super) fn replaced(&self, place: Place) -> Option<usize> {
+        let writes = self.activity.action(place).action.writes.iter();
+        let mut unread = writes.filter(|selection| !self.reads(place.execution, selection.store));
+        unread.find_map(|selection| self.replaced_in(place, selection.store))
+    }
+
+    fn replaced_in(&self, place: Place, store: Symbol) -> Option<usize> {
         let activity = self.activity;
-        let commit = self.activity.action(self.activity.commit_of(place));
-        let origin = |index: usize| {
-            let request = activity.executions[index].request();
-            activity.executions[request.map_or(index, |_| activity.of_request(request)[0])].start.at
-        };
-        let replaced = |selection: &Selection| {
-            let is_own = |version: &&usize| {
-                (commit.start.at..=commit.end()).contains(&activity.events[**version].at)
-                    && activity.writer(**version) == Some(place)
-            };
-            let own = *activity.stores.get(&selection.store)?.iter().find(is_own)?;
-            let reads = &activity.action(place).action.reads;
-            let is_read = |column| {
-                reads.iter().any(|read| read.store == selection.store && read.has_column(column))
-            };
-            let is_blind = |column: &Symbol| !is_read(*column) && self.names.contains(column);
-            let columns: Vec<Symbol> = activity.version(own).changed().filter(is_blind).collect();
-            let recent = activity
-                .history(own)
-                .take_while(|earlier| origin(place.execution) <= activity.events[*earlier].at);
-            let rivals = recent.filter(|earlier| {
-                activity.version(*earlier).changed().any(|column| columns.contains(&column))
-            });
-            let (since, newest) = rivals
-                .filter_map(|earlier| Some((origin(activity.writer(earlier)?.execution), earlier)))
-                .max()?;
-            (origin(place.execution) < since).then_some(newest)
-        };
-        let writes = activity.action(place).action.writes.iter();
-        writes.filter(|selection| !self.reads(place.execution, selection.store)).find_map(replaced)
+        let commit = activity.action(activity.commit_of(place));
+        let own = *activity.stores.get(&store)?.iter().find(|version| {
+            (commit.start.at..=commit.end()).contains(&activity.events[**version].at)
+                && activity.writer(**version) == Some(place)
+        })?;
+
+        // The columns of the witness that it has written blindly.
+        let reads = &activity.action(place).action.reads;
+        let mut blind: Vec<Symbol> = activity.version(own).changed().collect();
+        blind.retain(|column| {
+            self.names.contains(column)
+                && !reads.iter().any(|read| read.store == store && read.has_column(*column))
+        });
+
+        let began = self.request_start(place.execution);
+        let recent = activity.history(own).take_while(|it| began <= activity.events[*it].at);
+        let rivals = recent
+            .filter(|it| activity.version(*it).changed().any(|column| blind.contains(&column)));
+        let (rival_began, newest) = rivals
+            .filter_map(|it| Some((self.request_start(activity.writer(it)?.execution), it)))
+            .max()?;
+        (began < rival_began).then_some(newest)
+    }
+
+    /// Returns when an execution's request began, or when it began itself if it has no request.
+    fn request_start(&self, index: usize) -> Time {
+        let activity = self.activity;
+        let request = activity.executions[index].request();
+        activity.executions[request.map_or(index, |_| activity.of_request(request)[0])].start.at
     }
 
     /// Returns the action that waited long for a lock between the write of a version and its commit,
@@ -177,7 +184,8 @@ impl SystemGraph<'_> {
             readers.into_iter().take(NEIGHBOURS_MAX).find_map(|place| {
                 let execution = &activity.executions[place.execution];
                 let is_missed = |selection: &Selection| {
-                    activity.split_at_read(place, selection)[1].contains(&version)
+                    let [_, missed] = activity.split_at_read(place, selection);
+                    missed.contains(&version)
                 };
                 let is_race = activity.action(place).reads().iter().any(is_missed)
                     && self.is_concurrent(place, version, activity.end_of(execution));

@@ -78,7 +78,7 @@ impl SystemGraph<'_> {
             return activity.action(write).reads().iter().any(is_released).then_some(previous);
         }
 
-        let subject = Vec::from_iter(self.key.as_ref().map(|key| key.0));
+        let subject = Vec::from_iter(self.key.as_ref().map(|(column, _)| *column));
         let is_equal_in = |other: usize, columns: &[Symbol]| {
             let is_equal = |column: &Symbol| {
                 let value = value_of(&activity.version(other).after, *column);

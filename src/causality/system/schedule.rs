@@ -41,13 +41,12 @@ impl SystemGraph<'_> {
         let is_long = run.catalog.blueprint().is_some_and(|system| system.code.has_program())
             && ACTIONS_MAX < racers.iter().flat_map(|index| activity.places(*index)).count();
         if !is_long || keys.len() < KEY_ACCESSES_MIN {
-            let is_read = |edge: &Edge| match edge.to {
-                Vertex::Action(place) => activity.action(place).action.kind == ActionEffect::Read,
-                _ => false,
-            };
-            edges.extend(
-                self.other_steps(&racers).into_iter().filter(|it| !is_long || !is_read(it)),
-            );
+            for edge in self.other_steps(&racers) {
+                let is_read = matches!(edge.to, Vertex::Action(it) if activity.only_reads(it));
+                if !is_long || !is_read {
+                    edges.push(edge);
+                }
+            }
         }
         edges
     }
@@ -85,62 +84,91 @@ fn key_accesses(
     racers: &[usize],
     differing: &[Symbol],
 ) -> BTreeSet<Place> {
-    let uses = |place: &Place, wanted: &[Symbol]| {
-        activity.stores_of(*place).iter().any(|store| wanted.contains(store))
-    };
-    let changes = |place: &Place| activity.action(*place).action.kind != ActionEffect::Read;
-    let all = || racers.iter().flat_map(|index| activity.places(*index));
-    let first = differing.chunks(1).find(|store| all().any(|place| uses(&place, store)));
+    let all: Vec<Place> = racers.iter().flat_map(|index| activity.places(*index)).collect();
+    let first = differing.chunks(1).find(|store| all.iter().any(|it| activity.uses(*it, store)));
     let first = first.unwrap_or_default();
 
     let mut keys = BTreeSet::new();
     for &index in racers {
-        let execution = &activity.executions[index];
-        let own = || activity.places(index);
-        let others = || all().filter(|place| place.execution != index);
-
-        // The latest access before the hold that another execution then overwrites or sees.
-        for hold in holds(activity.run, execution) {
-            let hold = &activity.run.counters.work[hold];
-            let mut earlier = own().rev().filter(|it| activity.action(*it).end() <= hold.at);
-            let conflict = earlier.find_map(|held| {
-                let shared = activity.stores_of(held);
-                let rival =
-                    others().find(|it| uses(it, &shared) && (changes(it) || changes(&held)));
-                Some([held, rival?])
-            });
-            keys.extend(conflict.into_iter().flatten());
+        let others: Vec<Place> = all.iter().copied().filter(|it| it.execution != index).collect();
+        for hold in holds(activity.run, &activity.executions[index]) {
+            let held_at = activity.run.counters.work[hold].at;
+            keys.extend(conflict_before(activity, index, held_at, &others).into_iter().flatten());
         }
-
         keys.extend(crossing_reads(activity, index, racers));
-
-        let write = own().rfind(|it| changes(it) && uses(it, first));
-        let mut reads = own().filter(|it| !changes(it) && uses(it, first));
-        keys.extend(reads.rfind(|read| write.is_none_or(|write| *read < write)));
-        keys.extend(write);
-        keys.extend(own().rfind(|it| Some(*it) < write && is_contended(activity, *it)));
-
-        for place in own() {
-            let performed = activity.action(place);
-            keys.extend((performed.has_failed() || performed.blocked.is_some()).then_some(place));
-            if performed.has_failed() {
-                let stores = activity.stores_of(place);
-                let mut writes = others().filter(|it| changes(it) && uses(it, &stores));
-                keys.extend(writes.find(|it| activity.action(*it).start.at <= performed.end()));
-            }
-            if let Some((wait, holder)) = performed.blocked {
-                let locked = activity.stores_of(place);
-                let is_earlier = |it: &Place| activity.action(*it).start.at <= wait.at;
-                keys.extend(
-                    activity.places(holder).rfind(|it| is_earlier(it) && uses(it, &locked)),
-                );
-            }
-        }
-        if matches!(execution.end, Some((_, Some(_)))) {
-            keys.extend(own().rfind(|place| !activity.stores_of(*place).is_empty()));
-        }
+        keys.extend(last_update(activity, index, first));
+        keys.extend(obstacles(activity, index, &others));
     }
     keys
+}
+
+impl Activity<'_> {
+    fn uses(&self, place: Place, stores: &[Symbol]) -> bool {
+        self.stores_of(place).iter().any(|store| stores.contains(store))
+    }
+
+    fn only_reads(&self, place: Place) -> bool {
+        self.action(place).action.kind == ActionEffect::Read
+    }
+}
+
+/// Returns the latest access before a hold that one of `others` overwrites or sees, and that one.
+fn conflict_before(
+    activity: &Activity<'_>,
+    index: usize,
+    held_at: Time,
+    others: &[Place],
+) -> Option<[Place; 2]> {
+    for held in activity.places(index).rev().filter(|it| activity.action(*it).end() <= held_at) {
+        let stores = activity.stores_of(held);
+        for &rival in others {
+            let both_read = activity.only_reads(held) && activity.only_reads(rival);
+            if !both_read && activity.uses(rival, &stores) {
+                return Some([held, rival]);
+            }
+        }
+    }
+    None
+}
+
+/// Returns an execution's last write of a store, and its last read and contended access before that.
+fn last_update(activity: &Activity<'_>, index: usize, store: &[Symbol]) -> Vec<Place> {
+    let write =
+        activity.places(index).rfind(|it| !activity.only_reads(*it) && activity.uses(*it, store));
+    let mut reads =
+        activity.places(index).filter(|it| activity.only_reads(*it) && activity.uses(*it, store));
+    let read = reads.rfind(|read| write.is_none_or(|write| *read < write));
+    let contended =
+        activity.places(index).rfind(|it| Some(*it) < write && is_contended(activity, *it));
+    [read, write, contended].into_iter().flatten().collect()
+}
+
+/// Returns an execution's failed and blocked actions, each with the access that stood in its way,
+/// and its last access if it ends with an error.
+fn obstacles(activity: &Activity<'_>, index: usize, others: &[Place]) -> Vec<Place> {
+    let mut found = Vec::new();
+    for place in activity.places(index) {
+        let performed = activity.action(place);
+        let stores = activity.stores_of(place);
+        if performed.has_failed() {
+            found.push(place);
+            let mut writes = others
+                .iter()
+                .copied()
+                .filter(|it| !activity.only_reads(*it) && activity.uses(*it, &stores));
+            found.extend(writes.find(|it| activity.action(*it).start.at <= performed.end()));
+        }
+        if let Some((wait, holder)) = performed.blocked {
+            found.push(place);
+            let mut earlier =
+                activity.places(holder).filter(|it| activity.action(*it).start.at <= wait.at);
+            found.extend(earlier.rfind(|it| activity.uses(*it, &stores)));
+        }
+    }
+    if matches!(activity.executions[index].end, Some((_, Some(_)))) {
+        found.extend(activity.places(index).rfind(|it| !activity.stores_of(*it).is_empty()));
+    }
+    found
 }
 
 /// Returns the last read of an execution that missed a row which another racer inserted, and the first
@@ -194,10 +222,8 @@ fn edge_kind(
     let own = activity.stores_of(place);
     let others =
         racers.iter().filter(|it| **it != place.execution).flat_map(|it| activity.places(*it));
-    let mut rivals = others.filter(|other| {
-        performed.action.kind != ActionEffect::Read
-            || activity.action(*other).action.kind != ActionEffect::Read
-    });
+    let mut rivals =
+        others.filter(|other| !activity.only_reads(place) || !activity.only_reads(*other));
 
     match performed.action.kind {
         ActionEffect::Read if !racers.contains(&place.execution) && performed.rows() == Some(0) => {
@@ -208,9 +234,7 @@ fn edge_kind(
         }
         _ if performed.has_failed() => Some(EdgeKind::SameSubject),
         _ if own.iter().any(|store| differing.contains(store)) => Some(EdgeKind::SameSubject),
-        _ if rivals.any(|other| activity.stores_of(other).iter().any(|it| own.contains(it))) => {
-            Some(EdgeKind::SharedState)
-        }
+        _ if rivals.any(|other| activity.uses(other, &own)) => Some(EdgeKind::SharedState),
         _ if !performed.action.starts.is_empty() => Some(EdgeKind::SharedState),
         ActionEffect::Compute => None,
         _ => Some(EdgeKind::Follows),

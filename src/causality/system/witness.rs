@@ -51,6 +51,13 @@ pub(super) fn raiser(activity: &Activity<'_>, note: &WorkNote) -> Option<usize> 
     found.map(|(index, _)| index)
 }
 
+/// Keeps only the preferred places, unless there are none.
+fn prefer(places: &mut Vec<Place>, is_preferred: impl Fn(&Place) -> bool) {
+    if places.iter().any(&is_preferred) {
+        places.retain(is_preferred);
+    }
+}
+
 impl SystemGraph<'_> {
     /// Returns the edges along which the cause is searched.
     pub(super) fn roots(&self) -> Vec<Edge> {
@@ -172,28 +179,25 @@ impl SystemGraph<'_> {
     /// Returns the actions of an execution that another component was serving when it emitted an event.
     fn open_requests(&self, index: usize, event: &Event) -> Vec<Place> {
         let activity = self.activity;
-        let role = |node| role_of(activity.run, node);
-        let is_open = |place: &Place| {
-            let action = activity.action(*place).action;
-            let commit = activity.action(activity.commit_of(*place));
-            action.target.map(role) == Some(role(event.node))
+        let role = role_of(activity.run, event.node);
+        let mut open = Vec::new();
+        for place in activity.places(index) {
+            let action = activity.action(place).action;
+            let commit = activity.action(activity.commit_of(place));
+            if action.target.is_some_and(|target| role_of(activity.run, target) == role)
                 && action.kind != ActionEffect::Commit
                 && (commit.start.at..=commit.end()).contains(&event.at)
-        };
-        let mut open: Vec<Place> = activity.places(index).filter(is_open).collect();
+            {
+                open.push(place);
+            }
+        }
 
         // Of the statements of a transaction, those that send something or write a cited row.
-        let is_write = |place: &Place| activity.action(*place).is_write();
-        let is_cited = |place: &Place| {
+        prefer(&mut open, |place| activity.action(*place).is_write());
+        prefer(&mut open, |place| {
             let tables = &activity.action(*place).action.tables;
             tables.is_empty() || tables.contains(&event.name)
-        };
-        if open.iter().any(is_write) {
-            open.retain(is_write);
-        }
-        if open.iter().any(is_cited) {
-            open.retain(is_cited);
-        }
+        });
         open
     }
 
@@ -209,7 +213,9 @@ impl SystemGraph<'_> {
         for index in activity.history(cited).filter(|_| self.names.contains(&version.store)) {
             let count = open.len();
             open.retain(|column| !activity.has_written(index, &|own| own == *column));
-            found.extend((open.len() < count).then_some(index));
+            if open.len() < count {
+                found.push(index);
+            }
         }
         if found.is_empty() { vec![cited] } else { found }
     }
@@ -232,7 +238,9 @@ impl SystemGraph<'_> {
     fn request_edges(&self, request: OpId) -> Vec<Edge> {
         let mut steps = Vec::new();
         for &index in self.activity.of_request(Some(request)) {
-            steps.extend(Some(Vertex::Start(index)).filter(|start| self.has_gone_wrong(*start)));
+            if self.has_gone_wrong(Vertex::Start(index)) {
+                steps.push(Vertex::Start(index));
+            }
             steps.extend(self.troubles(index, self.horizon));
         }
         let is_own = |event: &Event| {
@@ -273,32 +281,41 @@ impl SystemGraph<'_> {
     /// Returns the events and decisions at a view that may explain its wrong contents.
     fn view_edges(&self, view: NodeId) -> Vec<Edge> {
         let activity = self.activity;
-        let cited_fields =
-            || self.anchors().flat_map(|it| &it.event.fields).filter(|it| is_data(it.0));
-        let has = |index: &usize, field: &Field| activity.events[*index].fields.contains(field);
-        let all =
-            || (0..activity.events.len()).rev().filter(|it| activity.events[*it].node == view);
-        let related = || all().filter(|index| cited_fields().any(|field| has(index, field)));
+        let cited: Vec<&Field> = self.cited_data().collect();
+        let latest_first = (0..activity.events.len()).rev();
+        let at_view = latest_first.filter(|it| activity.events[*it].node == view);
+        let has = |index: usize, field: &Field| activity.events[index].fields.contains(field);
+        let related: Vec<usize> =
+            at_view.clone().filter(|it| cited.iter().any(|field| has(*it, field))).collect();
 
-        let twice = related().find_map(|again| Some([activity.first_copy(again)?, again]));
-        let ignored = related().find(|it| activity.events[*it].kind == EventKind::Ignored);
+        let twice = related.iter().find_map(|&again| Some([activity.first_copy(again)?, again]));
+        let ignored =
+            related.iter().copied().find(|it| activity.events[*it].kind == EventKind::Ignored);
         let unusual = twice.into_iter().flatten().chain(ignored).map(Vertex::Event);
-        let notes = activity.run.counters.work.iter().enumerate();
-        let remarks = notes.filter(|(_, note)| match note.work {
+        let steps = unusual.chain(self.last_remarks(view));
+        let mut edges: Vec<Edge> = steps.map(|step| EdgeKind::ProgramOrder.to(step)).collect();
+
+        let of_key = at_view.filter(|it| self.key.as_ref().is_some_and(|key| has(*it, key)));
+        let last = of_key.take(LAST_CHANGES_MAX).chain(related.first().copied());
+        edges.extend(last.map(|index| EdgeKind::SameSubject.to(Vertex::Event(index))));
+        edges
+    }
+
+    /// Returns the fields of the cited events, without those for bookkeeping.
+    fn cited_data(&self) -> impl Iterator<Item = &Field> {
+        self.anchors().flat_map(|it| &it.event.fields).filter(|(name, _)| is_data(*name))
+    }
+
+    /// Returns a view's last remarks about a cited value, the latest first.
+    fn last_remarks(&self, view: NodeId) -> impl Iterator<Item = Vertex> {
+        let notes = self.activity.run.counters.work.iter().enumerate().rev();
+        let remarks = notes.filter(move |(_, note)| match note.work {
             Work::Remark { key: Some(key), .. } if note.node == view => {
-                cited_fields().any(|field| field.1 == key.into())
+                self.cited_data().any(|(_, value)| *value == key.into())
             }
             _ => false,
         });
-        let remarks =
-            remarks.rev().take(LAST_CHANGES_MAX + 1).map(|(index, _)| Vertex::Note(index));
-        let mut edges: Vec<Edge> =
-            unusual.chain(remarks).map(|step| EdgeKind::ProgramOrder.to(step)).collect();
-
-        let of_key = all().filter(|index| self.key.as_ref().is_some_and(|key| has(index, key)));
-        let last = of_key.take(LAST_CHANGES_MAX).chain(related().next());
-        edges.extend(last.map(|index| EdgeKind::SameSubject.to(Vertex::Event(index))));
-        edges
+        remarks.take(LAST_CHANGES_MAX + 1).map(|(index, _)| Vertex::Note(index))
     }
 
     /// Returns a step for each subscriber that never finished with a cited event.
@@ -330,7 +347,9 @@ impl SystemGraph<'_> {
     /// Returns the first of a rule's `per` fields that an execution received.
     pub(super) fn rule_key(&self, finding: &Finding) -> Option<Field> {
         let mut fields = finding.subjects.iter().map(|(name, it)| (Symbol::new(name), it.clone()));
-        fields.find(|key| is_data(key.0) && self.activity.executions.iter().any(|it| it.has(key)))
+        fields.find(|key @ (name, _)| {
+            is_data(*name) && self.activity.executions.iter().any(|it| it.has(key))
+        })
     }
 
     /// Returns the key of the cited row, or else the first field that the cited events share.
