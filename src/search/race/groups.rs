@@ -23,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of the workload's first requests that later states begin with, at most.
 const OPENING_MAX: usize = 6;
+/// The number of the requests after an opening that act in its state, besides the chosen actors.
+const FOLLOWERS_MAX: usize = 2;
 
 pub(super) type Profiles = BTreeMap<Participant, Profile>;
 /// Tells whether a list of actors is to be tried.
@@ -149,63 +151,68 @@ pub(super) fn holds(
 /// A statement that commits by itself has no site between its read and its commit, so two of them
 /// must start at the same moment to miss each other.
 fn simultaneous(first: &Profile, second: &Profile) -> Vec<Interference> {
-    let autocommits = |profile: &Profile| -> Vec<(Point, Footprint)> {
-        let access = |site: &Site| {
-            Some((site.point, site.next.clone().filter(|it| it.is_autocommit)?.footprint))
-        };
-        profile.sites.iter().filter_map(access).collect()
-    };
     let mut interferences = Vec::new();
     for (one, footprint) in autocommits(first) {
-        for (other, _) in autocommits(second).iter().filter(|(_, it)| it.conflicts_with(&footprint))
-        {
-            let execution = other.execution + first.executions_of(other.handler);
-            interferences.push(hold(&[one, Point { execution, ..*other }]));
+        for (other, others_footprint) in autocommits(second) {
+            if others_footprint.conflicts_with(footprint) {
+                let execution = other.execution + first.executions_of(other.handler);
+                interferences.push(hold(&[one, Point { execution, ..other }]));
+            }
         }
     }
     interferences
 }
 
+/// Lists the points before the statements that commit by themselves, with their footprints.
+fn autocommits(profile: &Profile) -> impl Iterator<Item = (Point, &Footprint)> {
+    profile.sites.iter().filter_map(|site| {
+        let next = site.next.as_ref()?;
+        next.is_autocommit.then_some((site.point, &next.footprint))
+    })
+}
+
 /// Returns a crash after each commit and each external effect of each actor.
 pub(super) fn crashes(state: &State, profiles: &Profiles, is_wanted: &Filter<'_>) -> Vec<Group> {
-    let group = |(actor, profile): (&Participant, &Profile)| {
+    let mut groups = Vec::new();
+    for (actor, profile) in profiles {
         let sites = profile.sites.iter().filter(|site| site.follows_effect && is_wanted(&[*actor]));
-        let crash =
-            |site: &Site| Interference { crash: Some(site.point), ..Interference::default() };
-        Group::new(state, &[*actor], sites.map(crash).collect())
-    };
-    profiles.iter().filter_map(group).collect()
+        let crashes =
+            sites.map(|site| Interference { crash: Some(site.point), ..Interference::default() });
+        groups.extend(Group::new(state, &[*actor], crashes.collect()));
+    }
+    groups
 }
 
 /// Lists the triples in which each of the two others conflicts with some actor.
 pub(super) fn triples(profiles: &Profiles) -> impl Iterator<Item = Group> {
-    let pairs =
-        move || profiles.iter().flat_map(move |one| profiles.iter().map(move |other| (one, other)));
-    let conflict = |one: &Profile, other: &Profile| one.footprint.conflicts_with(&other.footprint);
-    let conflicting = pairs().filter(move |((_, first), (_, second))| conflict(first, second));
-    conflicting.flat_map(move |((first, held), (second, other))| {
-        profiles.iter().filter_map(move |(third, last)| {
-            let together = [*first, *second, *third];
-            let is_tick = |actor: &&Participant| matches!(actor, Participant::Tick(_));
-            // Two ticks need two instances, which pairs have tried.
-            if !conflict(last, held) && !conflict(last, other)
-                || 1 < together.iter().filter(is_tick).count()
-            {
-                return None;
-            }
-            let mut others = other.footprint.clone();
-            others.add(&last.footprint);
-            let is_tried = |site: &&Site| {
-                !site.is_of_job || other.footprint.has_writes() && last.footprint.has_writes()
-            };
-            let sites = conflicting_sites(held, &others).into_iter().filter(is_tried);
-            Group::new(
-                &State::default(),
-                &together,
-                sites.map(|site| hold(&[site.point])).collect(),
-            )
-        })
+    let pairs = profiles.keys().flat_map(|one| profiles.keys().map(move |other| [*one, *other]));
+    let conflicting = pairs.filter(|[one, other]| conflict(&profiles[one], &profiles[other]));
+    conflicting.flat_map(move |[first, second]| {
+        profiles.keys().filter_map(move |third| triple(profiles, [first, second, *third]))
     })
+}
+
+fn conflict(one: &Profile, other: &Profile) -> bool {
+    one.footprint.conflicts_with(&other.footprint)
+}
+
+/// Returns the schedules in which the first actor is held for the two others.
+fn triple(profiles: &Profiles, together: [Participant; 3]) -> Option<Group> {
+    let [held, second, third] = together.map(|actor| &profiles[&actor]);
+    if !conflict(third, held) && !conflict(third, second) {
+        return None;
+    }
+    // Two ticks need two instances, which pairs have tried.
+    if 1 < together.iter().filter(|actor| matches!(actor, Participant::Tick(_))).count() {
+        return None;
+    }
+
+    let mut others = second.footprint.clone();
+    others.add(&third.footprint);
+    let both_write = second.footprint.has_writes() && third.footprint.has_writes();
+    let sites =
+        conflicting_sites(held, &others).into_iter().filter(|site| !site.is_of_job || both_write);
+    Group::new(&State::default(), &together, sites.map(|site| hold(&[site.point])).collect())
 }
 
 /// Returns the triples in which a third actor writes a store just before a detour uses it. Each
@@ -266,9 +273,11 @@ pub(super) fn later_states(
             add_all(State::after(bench.sample.preparation(index)), &[]);
         }
     }
+    // The states after a single request come from the profiles, above.
     for length in 2..=OPENING_MAX.min(bench.sample.len()) {
         let request = |index| Participant::Request(bench.sample.first_like(index));
-        let next: Vec<Participant> = (length..bench.sample.len()).take(2).map(request).collect();
+        let next: Vec<Participant> =
+            (length..bench.sample.len()).take(FOLLOWERS_MAX).map(request).collect();
         add_all(State::after((0..length).map(request).collect()), &next);
     }
 

@@ -51,9 +51,19 @@ pub(super) struct Request {
 impl Request {
     /// Counts the equal values, and twice those that have the same name too.
     fn affinity(&self, other: &Self) -> usize {
-        let pairs = self.fields.iter().flat_map(|own| other.fields.iter().map(move |it| (own, it)));
-        let equal = pairs.filter(|(own, other)| own.1 == other.1);
-        equal.map(|(own, other)| 1 + usize::from(own.0 == other.0)).sum()
+        let mut affinity = 0;
+        for (name, value) in self.fields.iter() {
+            for (other_name, other_value) in other.fields.iter() {
+                if value == other_value {
+                    affinity += if name == other_name { 2 } else { 1 };
+                }
+            }
+        }
+        affinity
+    }
+
+    fn has_succeeded(&self) -> bool {
+        self.answer.as_ref().is_some_and(|answer| answer.kind == EventKind::Succeeded)
     }
 
     fn shares_a_field(&self, other: &Self) -> bool {
@@ -163,26 +173,27 @@ impl Sample {
         if own.len() <= FEW {
             return own.to_vec();
         }
-        let request = |index: usize| &self.requests[index];
-        let starts_a_stream = |index: &&usize| {
-            own.iter().find(|other| request(**other).stream == request(**index).stream)
-                == Some(index)
-        };
         let mut chosen: Vec<usize> = own[..2].to_vec();
-        chosen.extend(own.iter().filter(starts_a_stream).take(FEW));
 
-        // Of equally good ones, `min_by_key` takes the earliest.
-        let closest_to = |others: &[usize]| {
-            let affinity = |index: usize| -> usize {
-                others.iter().map(|other| request(index).affinity(request(*other))).sum()
-            };
-            own[1..].iter().copied().min_by_key(|index| std::cmp::Reverse(affinity(*index)))
-        };
+        // The first request of each entry of the workload.
+        let mut streams = BTreeSet::new();
+        chosen.extend(own.iter().filter(|it| streams.insert(self.requests[**it].stream)).take(FEW));
+
         let of_other_handlers: Vec<usize> =
             firsts.iter().copied().filter(|it| *it != own[0]).collect();
-        chosen.extend(closest_to(&own[..1]));
-        chosen.extend(closest_to(&of_other_handlers));
+        chosen.extend(self.closest(&own[1..], &own[..1]));
+        chosen.extend(self.closest(&own[1..], &of_other_handlers));
         chosen
+    }
+
+    /// Returns the earliest of the candidates that share the most values with `others`.
+    fn closest(&self, candidates: &[usize], others: &[usize]) -> Option<usize> {
+        // Of equally good ones, `max_by_key` would take the last.
+        candidates.iter().copied().min_by_key(|index| {
+            let request = &self.requests[*index];
+            let affinities = others.iter().map(|other| request.affinity(&self.requests[*other]));
+            std::cmp::Reverse(affinities.sum::<usize>())
+        })
     }
 
     /// Lists the last requests to succeed before their handler's first refusal for each reason. The
@@ -193,15 +204,11 @@ impl Sample {
         for (index, request) in self.requests.iter().enumerate().take(LIMIT_DEPTH_MAX) {
             let Some(answer) = &request.answer else { continue };
             if answer.kind == EventKind::Refused && seen.insert((request.handler, answer)) {
-                let has_succeeded = |it: &Request| {
-                    it.handler == request.handler
-                        && it.answer.as_ref().is_some_and(|it| it.kind == EventKind::Succeeded)
-                };
                 let earlier = &self.requests[..index];
-                let is_equal = |it: &Request| has_succeeded(it) && it.written == request.written;
-                lasts.extend(
-                    earlier.iter().rposition(is_equal).or(earlier.iter().rposition(has_succeeded)),
-                );
+                let is_success = |it: &Request| it.handler == request.handler && it.has_succeeded();
+                let equal =
+                    earlier.iter().rposition(|it| is_success(it) && it.written == request.written);
+                lasts.extend(equal.or_else(|| earlier.iter().rposition(is_success)));
             }
         }
         lasts
