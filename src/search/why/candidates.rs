@@ -45,6 +45,9 @@ use crate::{
     },
 };
 
+/// A longer old value is left out of the description of a change.
+const OLD_VALUE_BYTES_MAX: usize = 20;
+
 /// The values used for parameters that have no current value.
 const SAMPLES: [ExampleValues<'_>; 2] = [
     &[(Quantity::Duration, "\"1s\""), (Quantity::Count, "10"), (Quantity::Truth, "true")],
@@ -277,7 +280,11 @@ impl Walk<'_> {
                 .relevance
                 .caveat_of_longer(&shown.path, unquoted(&value))
                 .filter(|_| is_longer);
-            let was = if was.len() <= 20 { format!(" instead of {was}") } else { String::new() };
+            let was = if was.len() <= OLD_VALUE_BYTES_MAX {
+                format!(" instead of {was}")
+            } else {
+                String::new()
+            };
             let name = shown.path.strip_prefix("protocol.").unwrap_or(&shown.path);
             let description = format!("with {name} = {}{was}", within(shown));
             let change = Change::new(Setting, description, &target.path, &within(target));

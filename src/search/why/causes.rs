@@ -61,17 +61,13 @@ pub(super) fn find_causes(experimenter: &mut Experimenter<'_>) -> Vec<Experiment
     let Some(scenario) = failing.scenario() else { return Vec::new() };
     let mut removals = fault_removals(&failing, &scenario);
     removals.extend(chaos_removals(&failing));
-    let removes_rule = |change: &Change| matches!(change.sets[0].1.as_str(), "None" | "false");
     let rules: Vec<Change> =
         removals.iter().map(|it| it.change.clone()).filter(removes_rule).collect();
     removals.extend(noise_removals(&failing, &scenario));
     removals.extend(script_removals(&failing.plan.protocol, &scenario));
     let mut results = experimenter.try_all(removals.iter().map(|one| one.change.clone()).collect());
-    let is_needed = |one: &Experiment| {
-        let path = &one.change.sets[0].0;
-        (path.starts_with("faults") || path.starts_with(chaos::SECTION)) && experimenter.helps(one)
-    };
-    if rules.len() > 1 && !results.iter().any(is_needed) {
+    let needs_one = results.iter().any(|it| changes_fault(&it.change) && experimenter.helps(it));
+    if rules.len() > 1 && !needs_one {
         results.splice(0..0, remove_together(experimenter, rules));
     }
     let mut experiments: Vec<Experiment> = Vec::new();
@@ -93,6 +89,16 @@ pub(super) fn find_causes(experimenter: &mut Experimenter<'_>) -> Vec<Experiment
         experiments.extend(details);
     }
     experiments
+}
+
+fn removes_rule(change: &Change) -> bool {
+    let (_, value) = &change.sets[0];
+    matches!(value.as_str(), "None" | "false")
+}
+
+fn changes_fault(change: &Change) -> bool {
+    let (path, _) = &change.sets[0];
+    path.starts_with("faults") || path.starts_with(chaos::SECTION)
 }
 
 /// Finds a minimal set of fault rules that must all be removed to avoid a failure that each can
@@ -225,7 +231,9 @@ fn noise_removals(failing: &FailingRun<'_>, scenario: &Scenario) -> Vec<Removal>
         let fixed = format!("Fixed(\"{}\")", usual_latency(failing));
         let mut jitter =
             removal("latency jitter", "network.latency", &fixed, Some(Refinement::Slow));
-        jitter.change.sets.extend(has_late_messages.then(|| ("weather".into(), "Measured".into())));
+        if has_late_messages {
+            jitter.change.sets.push(("weather".into(), "Measured".into()));
+        }
         removals.push(jitter);
     }
     removals.extend(override_removals(scenario));

@@ -81,6 +81,7 @@ impl Relevance {
                 let own = self.components.iter().filter(|(known, _)| *known == name);
                 own.map(|(_, distance)| *distance).min().unwrap_or(u8::MAX)
             }
+            // A setting of no component comes after those of the neighbours.
             None => 2,
         }
     }
@@ -173,19 +174,27 @@ fn distances(architecture: &Architecture, names: &[String]) -> Vec<(&'static str
         names.iter().any(|name| name == components[index].name || name == components[index].role)
     };
     let is_any_named = (0..components.len()).any(is_named);
-    let neighbours = |index: usize| {
-        let ends = architecture.links.iter().flat_map(|it| [(it.from, it.to), (it.to, it.from)]);
-        ends.filter(move |(own, _)| *own == index).map(|(_, other)| other)
-    };
-    // A relay or a connector only forwards, so the components on its two sides are neighbours.
-    let forwards = |index: usize| {
-        matches!(components[index].kind, ComponentKind::Relay | ComponentKind::Connector)
-    };
-    let is_near = |index: usize| {
-        neighbours(index).any(|it| is_named(it) || forwards(it) && neighbours(it).any(is_named))
-    };
-    let near = (0..components.len()).filter(|it| !is_any_named || is_named(*it) || is_near(*it));
-    near.map(|index| (components[index].role, u8::from(!is_named(index)))).collect()
+    let mut distances = Vec::new();
+    for (index, component) in components.iter().enumerate() {
+        // A relay or a connector only forwards, so the components on its two sides are neighbours.
+        let is_near = neighbours(architecture, index).any(|it| {
+            let forwards =
+                matches!(components[it].kind, ComponentKind::Relay | ComponentKind::Connector);
+            is_named(it) || forwards && neighbours(architecture, it).any(is_named)
+        });
+        if is_named(index) {
+            distances.push((component.role, 0));
+        } else if is_near || !is_any_named {
+            distances.push((component.role, 1));
+        }
+    }
+    distances
+}
+
+/// Lists the components that have a link to or from this one.
+fn neighbours(architecture: &Architecture, index: usize) -> impl Iterator<Item = usize> {
+    let ends = architecture.links.iter().flat_map(|it| [(it.from, it.to), (it.to, it.from)]);
+    ends.filter(move |(own, _)| *own == index).map(|(_, other)| other)
 }
 
 /// Returns the call policy, consumer and saga settings of the services that have no use for them.
@@ -204,7 +213,11 @@ fn unused_settings(Blueprint { architecture, code, .. }: &Blueprint) -> Vec<Stri
         let mut actions = handlers.flat_map(|handler| &code.actions[handler.actions.clone()]);
         let has_sagas = actions.any(|action| matches!(action.kind, ActionKind::Saga(_)));
         let uses = [("calls", calls), ("consumer", consumes), ("resume_sagas_after", has_sagas)];
-        unused.extend(uses.iter().filter(|it| !it.1).map(|(name, _)| format!("{path}.{name}")));
+        for (name, is_used) in uses {
+            if !is_used {
+                unused.push(format!("{path}.{name}"));
+            }
+        }
     }
     unused
 }

@@ -36,6 +36,8 @@ use crate::{
 
 /// The maximum number of bisection steps.
 const BISECTION_STEPS_MAX: u32 = 14;
+/// Bisection tries only multiples of this, so a threshold is a round duration.
+const RESOLUTION_NANOS: u64 = 10_000;
 
 /// One change to a failing run, and its outcome. `kind` determines whether the shrunk or the full
 /// script was changed.
@@ -159,30 +161,35 @@ impl CounterfactualRunner<'_> {
     /// record, since bisection needs many runs.
     fn still_violated(&self, change: impl FnOnce(&mut Draft)) -> Option<bool> {
         let draft = self.changed_draft(change)?;
-        let found = self
-            .plan(&draft)
-            .map(|plan| run_for_fingerprints(&plan, self.context.catch, u64::MAX).0);
-        let fails = found.is_some_and(|found| found.contains(self.target));
+        let fails = self.plan(&draft).is_some_and(|plan| {
+            let (found, _) = run_for_fingerprints(&plan, self.context.catch, u64::MAX);
+            found.contains(self.target)
+        });
         Some(fails).filter(|_| !has_stopped())
     }
 
     /// Tries removing each fault and each scripted decision.
     fn try_removals(&self) -> Vec<Counterfactual> {
         let Draft { faults, script, protocol, .. } = self.draft;
-        let fault = |index: usize| {
-            let description = || describe_fault(&faults[index]);
-            self.try_removal(description, |draft| drop(draft.faults.remove(index)))
-        };
-        let mut results: Vec<Counterfactual> = (0..faults.len()).filter_map(fault).collect();
+        let mut results = Vec::new();
+        for (index, fault) in faults.iter().enumerate() {
+            results.extend(
+                self.try_removal(
+                    || describe_fault(fault),
+                    |draft| drop(draft.faults.remove(index)),
+                ),
+            );
+        }
         results.extend((0..faults.len()).filter_map(|index| self.try_without_wipe(index)));
         for part in ScriptSection::ALL {
-            let line = |index: usize| {
-                let description = || describe_decision(protocol, script, part, index);
-                self.try_removal(description, |draft| {
-                    draft.script.part(part).remove(index..index + 1);
-                })
-            };
-            results.extend((0..script.count(part)).filter_map(line));
+            for index in 0..script.count(part) {
+                results.extend(self.try_removal(
+                    || describe_decision(protocol, script, part, index),
+                    |draft| {
+                        draft.script.part(part).remove(index..index + 1);
+                    },
+                ));
+            }
         }
         results
     }
@@ -216,36 +223,37 @@ impl CounterfactualRunner<'_> {
 
     /// Finds the duration threshold of each fault and message delay.
     fn try_shorter_durations(&self) -> Vec<Counterfactual> {
+        let Draft { faults, script, .. } = self.draft;
         let mut results = Vec::new();
-        for index in 0..self.draft.faults.len() {
-            let mut fault = self.draft.faults[index].clone();
-            let Some(&mut DurationSpec::Between(current, _)) = fault.r#do.parts().duration else {
-                continue;
-            };
-            let set = |draft: &mut Draft, shorter| {
-                if let Some(duration) = draft.faults[index].r#do.parts().duration {
-                    *duration = DurationSpec::Between(shorter, shorter);
-                }
-            };
-            let description = |duration| match (&fault.r#do, fault.target_name()) {
-                (FaultSpec::Crash { .. }, Some(node)) => {
-                    format!("with {node} down for less than {duration}")
-                }
-                _ => format!("with {} shorter than {duration}", describe_fault(&fault)),
-            };
-            results.extend(self.threshold(Duration::ZERO, current, set, description));
-        }
-        for index in 0..self.draft.script.messages.len() {
-            let line = &self.draft.script.messages[index];
-            let DeliverySpec::Takes(current) = line.fate else { continue };
-            let set = |draft: &mut Draft, shorter| {
-                draft.script.messages[index].fate = DeliverySpec::Takes(shorter);
-            };
-            let message = describe_message(&self.draft.protocol, line);
-            let description = |duration| format!("with {message} delayed by less than {duration}");
-            results.extend(self.threshold(self.draft.latency, current, set, description));
-        }
+        results.extend((0..faults.len()).filter_map(|index| self.try_shorter_fault(index)));
         results
+            .extend((0..script.messages.len()).filter_map(|index| self.try_shorter_delay(index)));
+        results
+    }
+
+    fn try_shorter_fault(&self, index: usize) -> Option<Counterfactual> {
+        let mut fault = self.draft.faults[index].clone();
+        let Some(&mut DurationSpec::Between(current, _)) = fault.r#do.parts().duration else {
+            return None;
+        };
+        let set = |draft: &mut Draft, shorter| {
+            if let Some(duration) = draft.faults[index].r#do.parts().duration {
+                *duration = DurationSpec::Between(shorter, shorter);
+            }
+        };
+        self.threshold(Duration::ZERO, current, set, |duration| describe_shorter(&fault, duration))
+    }
+
+    fn try_shorter_delay(&self, index: usize) -> Option<Counterfactual> {
+        let line = &self.draft.script.messages[index];
+        let DeliverySpec::Takes(current) = line.fate else { return None };
+        let message = describe_message(&self.draft.protocol, line);
+        self.threshold(
+            self.draft.latency,
+            current,
+            |draft, shorter| draft.script.messages[index].fate = DeliverySpec::Takes(shorter),
+            |duration| format!("with {message} delayed by less than {duration}"),
+        )
     }
 
     /// Bisects for the longest duration at which the failure disappears. Returns `None` if it
@@ -265,7 +273,8 @@ impl CounterfactualRunner<'_> {
         let mut fails = current;
         for _ in 0..BISECTION_STEPS_MAX {
             let middle = holds + Duration::from_nanos((fails - holds).as_nanos() / 2);
-            let middle = Duration::from_nanos(middle.as_nanos() / 10_000 * 10_000);
+            let middle =
+                Duration::from_nanos(middle.as_nanos() / RESOLUTION_NANOS * RESOLUTION_NANOS);
             if middle <= holds || middle >= fails {
                 break;
             }
@@ -297,7 +306,8 @@ impl CounterfactualRunner<'_> {
         let plan = self.plan(self.draft)?;
         let current_settings = plan.configured.settings(); // Includes the defaults, unlike the text.
         // Bound the events: an alternative may poll every millisecond in a run of days.
-        let events_max = event_limit(run_for_fingerprints(&plan, self.context.catch, u64::MAX).1);
+        let (_, events) = run_for_fingerprints(&plan, self.context.catch, u64::MAX);
+        let events_max = event_limit(events);
         let try_alternative = |&Alternative { settings, called }: &Alternative| {
             let mut edited = EditedText::new(&self.draft.protocol);
             for (field, value) in settings {
@@ -321,6 +331,15 @@ impl CounterfactualRunner<'_> {
 pub(super) fn describe_fault(fault: &Fault) -> String {
     let of = fault.target_name().map_or_else(String::new, |node| format!(" of {node}"));
     format!("{} (fault `{}`)", fault.r#do.describe(&of), fault.id)
+}
+
+fn describe_shorter(fault: &Fault, duration: Duration) -> String {
+    match (&fault.r#do, fault.target_name()) {
+        (FaultSpec::Crash { .. }, Some(node)) => {
+            format!("with {node} down for less than {duration}")
+        }
+        _ => format!("with {} shorter than {duration}", describe_fault(fault)),
+    }
 }
 
 /// Names the transaction that a topic stands for. Only two-phase commit keys its messages by

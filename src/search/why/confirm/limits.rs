@@ -21,9 +21,11 @@ use super::{
 use crate::search::prelude::*;
 use std::ops::ControlFlow;
 
+/// The first level of each stress, as a multiple of what the change adds.
 const FACTOR: u64 = 10;
 /// The window that repeats must outlast if the change sets no longer one.
 const WINDOW_MIN: Duration = Duration::from_secs(1);
+/// The descent through the gaps between repeats ends here.
 const GAP_MIN: Duration = Duration::from_millis(1);
 /// The most seeds of one level.
 const SEEDS_MAX: u64 = 20;

@@ -31,6 +31,8 @@ use std::ops::ControlFlow;
 /// The number of runs with other faults that a fix must pass, and the most that are tried.
 const RUNS_MIN: u64 = 10;
 const RUNS_MAX: u64 = 5_000;
+/// A failure is frequent if one in this many runs has it.
+const RUNS_PER_FAILURE_MAX: u64 = 10;
 /// The percentages of the budget for one change's runs with varied faults and with chaos.
 const VARIED_SHARE: u64 = 15;
 const CHAOS_SHARE: u64 = 6;
@@ -236,7 +238,7 @@ fn fails_often(experimenter: &mut Experimenter<'_>, moved: &[Variation], events_
         let is_over = failures == FAILURES_MIN || cost_left == 0;
         if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
-    failures == FAILURES_MIN && runs <= 10 * failures
+    failures == FAILURES_MIN && runs <= RUNS_PER_FAILURE_MAX * failures
 }
 
 /// Demotes the fixes that fail under chaos, if another fix passes more runs than any of them.

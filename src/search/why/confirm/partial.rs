@@ -25,6 +25,12 @@ const WITNESSES_MAX: usize = 4;
 /// The number of such pairs for one first change.
 const PAIRS_MAX: usize = 3;
 
+/// Whether a change keeps over three quarters of the failures, so that further seeds would be wasted.
+/// It waits for twice the failures that a rate needs, since the first few may remain by chance.
+const fn removes_few(rates: &Rates) -> bool {
+    rates.changed >= 2 * FAILURES_MIN && 4 * rates.changed > 3 * rates.unchanged
+}
+
 /// A change that removes many failures.
 pub(in crate::search::why) struct PartialFix {
     change: Change,
@@ -107,9 +113,7 @@ impl Confirmer {
             if seen.violates(property) && witnesses.len() < WITNESSES_MAX {
                 witnesses.push(Variation::new(seed, &[]));
             }
-            let removes_few =
-                rates.changed >= 2 * FAILURES_MIN && 4 * rates.changed > 3 * rates.unchanged;
-            let is_over = removes_few || rates.changed >= to_beat;
+            let is_over = removes_few(&rates) || rates.changed >= to_beat;
             if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
 

@@ -32,12 +32,15 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
+/// After this many requests, only the first of each further operation is taken.
 const REQUESTS_MAX: usize = 24;
 /// The number of requests that are left out because they violate the rule.
 const DROPPED_MAX: usize = 12;
+/// The number of operations that are made to refuse. Each costs a run for every change.
 const REFUSING_MAX: usize = 3;
 /// The time that passes before the timers' last ticks, and after them.
 const TAIL: Duration = Duration::from_secs(5);
+/// The number of ticks of each timer after the last request.
 const FINAL_ROUNDS: usize = 4;
 
 /// How long providers and computations take.

@@ -126,11 +126,10 @@ impl Confirmer {
 
         let removed: u64 =
             before.iter().map(|(outcome, old)| old.saturating_sub(count(&after, outcome))).sum();
-        // Other timing alone changes the counts a little.
         let has_grown = |(outcome, new): &(&Failure, &u64)| {
-            let old = count(before, outcome);
-            let is_serial = serial.has_answer(outcome.0, &outcome.1);
-            old + old / 2 + removed / 10 < **new && !is_serial
+            let (handler, answer) = outcome;
+            exceeds_noise(count(before, outcome), **new, removed)
+                && !serial.has_answer(handler, answer)
         };
         if let Some((outcome, new)) = after.iter().filter(has_grown).max_by_key(|(_, new)| **new) {
             let old = count(before, outcome);
@@ -268,7 +267,14 @@ fn fails_alone(
     let [old, new] = [original, [&change.sets[..], &changed].concat()].map(|sets| {
         count(&answers(experimenter, &sets, events_max.max(EVENTS_MAX)).failures, outcome)
     });
+    // The count must more than double, and a single new failure never suffices.
     2 * old + 1 < new
+}
+
+/// Whether a count of failed requests has grown by more than half, plus a tenth of the `removed`
+/// failures. Other timing alone changes the counts a little.
+const fn exceeds_noise(old: u64, new: u64, removed: u64) -> bool {
+    old + old / 2 + removed / 10 < new
 }
 
 /// Describes a request whose answer an added `once_per` changes, although only in a race.

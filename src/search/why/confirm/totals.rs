@@ -16,6 +16,8 @@ use crate::{base::table::Table, scenario::plan::Plan, search::floors::CoverageFl
 /// property, that a fix must keep. It is low because a real fix, such as synchronous replication,
 /// may cost two thirds of the throughput.
 pub(super) const WORK_PERCENT_MIN: u64 = 20;
+/// A fix that keeps a smaller percentage of the successful operations names that as a side effect.
+const SIDE_EFFECT_PERCENT: u64 = 90;
 
 /// What a change may reduce without raising a doubt.
 #[derive(Clone, Copy, Default)]
@@ -82,7 +84,9 @@ impl Totals {
     pub(super) fn add(&mut self, observation: &Observation, property: &str) {
         self.seeds += 1;
         self.failing += u64::from(observation.violates(property));
-        self.failing_seeds.extend(observation.violates(property).then_some(self.seeds));
+        if observation.violates(property) {
+            self.failing_seeds.push(self.seeds);
+        }
         for failure in &observation.failures {
             *self.violations.entry_or_default(failure.property.clone()) += 1;
         }
@@ -163,7 +167,7 @@ pub(super) fn compare(
         (FixStatus::Unconfirmed, reason)
     } else {
         let mut costs = Vec::new();
-        if completed < 90 {
+        if completed < SIDE_EFFECT_PERCENT {
             costs.push(format!("as a side effect, {less_work}"));
         }
         let (known, uncovered): (Vec<&str>, Vec<&str>) = changed

@@ -36,27 +36,22 @@ fn conditional_update(read: Action<'_>, shares_transaction: bool) -> Option<Chan
     let is_query = matches!(read.kind, ActionKind::Sql) && !read.is_write();
     let query = read.sql().filter(|_| is_query)?;
     let table = query.clauses.table.as_ref()?;
-    let later = || read.all().filter(|other| read.span.start < other.span.start);
-    let updates = later().filter_map(|other| Some((other, update_of(other, table)?)));
+    let later = read.all().filter(|other| read.span.start < other.span.start);
+    let updates = later.filter_map(|other| Some((other, update_of(other, table)?)));
     let (write, update) = updates.min_by_key(|(other, _)| other.span.start)?;
-    let between = || later().filter(|other| other.span.start < write.span.start);
-    let is_loaded = |field: &Symbol| read.fields_written.contains(field);
-    let check = between()
-        .find(|other| other.condition.is_some() && other.fields_read.iter().any(is_loaded))?;
+    let check = between(read, write).find(|other| checks_result(*other, read))?;
     let own = update.clauses.condition.as_ref().filter(|own| !own.is_disjunction)?;
-    // A refusal after the update must undo whatever follows the check.
-    let is_kept = |other: Action<'_>| {
-        other.is_effect() || other.is_write() && !other.shares_transaction_with(write)
-    };
     if read.shares_transaction_with(write) != shares_transaction
         || check.fields_read.contains(&"rows".into())
-        || between().any(|other| check.span.end <= other.span.start && is_kept(other))
+        || between(read, write)
+            .any(|other| check.span.end <= other.span.start && outlasts_refusal(other, write))
     {
         return None;
     }
+
     let column = |field: &Symbol| {
         let alias = query.clauses.aliases.iter().find(|(name, _)| name == field);
-        let is_checked = is_loaded(field) && check.fields_read.contains(field);
+        let is_checked = read.fields_written.contains(field) && check.fields_read.contains(field);
         is_checked.then(|| alias.map_or(field.to_string(), |(_, sql)| sql.clone()))
     };
     let (must_hold, refusal) = guard(check, write)?;
@@ -66,6 +61,7 @@ fn conditional_update(read: Action<'_>, shares_transaction: bool) -> Option<Chan
     } else {
         format!(" AND NOT coalesce({condition}, false)")
     };
+
     let is_compared = |field: &Symbol| {
         Clauses::parse(&format!("SELECT {}", own.sql()))
             .is_ok_and(|terms| terms.parameters.iter().any(|(name, _)| name == field))
@@ -78,6 +74,7 @@ fn conditional_update(read: Action<'_>, shares_transaction: bool) -> Option<Chan
     let mut edits: Vec<Edit> =
         assigned.filter_map(|(field, range)| Some((range.clone(), column(field)?))).collect();
     edits.push((own.end..own.end, condition));
+
     let sets = vec![
         set_statement(write, update.edited(read.text, &edits)),
         write.insert_after(format!("If(when: \"$rows = 0\", then: [{refusal}])")),
@@ -88,6 +85,22 @@ fn conditional_update(read: Action<'_>, shares_transaction: bool) -> Option<Chan
     let caveat = (refusal == CHANGED)
         .then(|| Caveat::Changes("a request that loses the race is now refused".to_owned()));
     Some(Change { caveat, ..change })
+}
+
+fn between<'a>(first: Action<'a>, last: Action<'a>) -> impl Iterator<Item = Action<'a>> {
+    first
+        .all()
+        .filter(move |it| first.span.start < it.span.start && it.span.start < last.span.start)
+}
+
+fn checks_result(check: Action<'_>, read: Action<'_>) -> bool {
+    check.condition.is_some()
+        && check.fields_read.iter().any(|field| read.fields_written.contains(field))
+}
+
+/// A refusal after the update must undo whatever follows the check.
+fn outlasts_refusal(action: Action<'_>, update: Action<'_>) -> bool {
+    action.is_effect() || action.is_write() && !action.shares_transaction_with(update)
 }
 
 /// Returns whether a write runs if its check is true, and the actions that end the handler otherwise.

@@ -6,7 +6,7 @@
 
 use super::super::{Change, FailingRun, fault_path};
 use crate::{
-    base::order::Order as _,
+    base::{order::Order as _, symbol::Symbol},
     blueprint::actions::{Action, Code},
     scenario::model::Event,
     search::prelude::*,
@@ -71,23 +71,37 @@ type Version<'a> = (&'a Code, &'a str);
 /// Returns the step of an action after a change. Steps are numbered by kind, so a change that adds or
 /// removes an action renames the later ones of that kind.
 fn counterpart(action: usize, before: Version<'_>, after: Version<'_>) -> Option<&'static str> {
-    let own = &before.0.actions[action];
-    let handler = before.0.handler_of(action).name;
-    let [old, new] = [before, after].map(|(code, text)| {
-        let handlers = code.handlers.iter().filter(|other| other.name == handler);
-        let all = handlers.flat_map(|handler| &code.actions[handler.actions.clone()]);
-        let same_kind = all.filter(|other| other.name == own.name);
-        let source = |other: &Action| {
-            text[other.span.start..other.span.end].split_whitespace().collect::<String>()
-        };
-        let mut in_text_order: Vec<_> =
-            same_kind.map(|other| (other.span.start, source(other), other.step)).collect();
-        in_text_order.order();
-        in_text_order
-    });
-    let position = old.iter().position(|(start, ..)| *start == own.span.start)?;
-    let is_equal = |(_, source, _): &&(_, String, _)| *source == old[position].1;
-    let nth = old[..position].iter().filter(is_equal).count();
+    let (code, _) = before;
+    let own = &code.actions[action];
+    let handler = code.handler_of(action).name;
+    let [old, new] = [before, after].map(|version| siblings(version, handler, own));
+
+    let position = old.iter().position(|it| it.start == own.span.start)?;
+    let source = &old[position].source;
+    let nth = old[..position].iter().filter(|it| it.source == *source).count();
+    let unchanged = new.iter().filter(|it| it.source == *source).nth(nth);
     let edited = new.get(position).filter(|_| old.len() == new.len());
-    new.iter().filter(is_equal).nth(nth).or(edited)?.2.filter(|_| own.step.is_some())
+    unchanged.or(edited)?.step.filter(|_| own.step.is_some())
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Sibling {
+    /// Its offset in the text.
+    start: usize,
+    /// Its text, without whitespace.
+    source: String,
+    step: Option<&'static str>,
+}
+
+/// Returns a handler's actions of the same kind as `like`, in the order of the text.
+fn siblings((code, text): Version<'_>, handler: Symbol, like: &Action) -> Vec<Sibling> {
+    let handlers = code.handlers.iter().filter(|other| other.name == handler);
+    let actions = handlers.flat_map(|handler| &code.actions[handler.actions.clone()]);
+    let mut siblings = Vec::new();
+    for action in actions.filter(|action| action.name == like.name) {
+        let source = text[action.span.start..action.span.end].split_whitespace().collect();
+        siblings.push(Sibling { start: action.span.start, source, step: action.step });
+    }
+    siblings.order();
+    siblings
 }

@@ -67,10 +67,14 @@ impl<'a> Goal<'a> {
                 keys.push(name);
             }
         }
-        keys.extend(keys.is_empty().then_some("request"));
+        if keys.is_empty() {
+            keys.push("request");
+        }
         let has_webhook =
             system.architecture.links.iter().any(|link| link.kind == LinkKind::Webhook);
-        keys.extend(has_webhook.then_some("event_id"));
+        if has_webhook {
+            keys.push("event_id");
+        }
         keys
     }
 }

@@ -85,7 +85,8 @@ pub(super) fn ordered_locks(action: Action<'_>) -> Option<Change> {
     let table = first.clauses.table.as_ref()?;
     let (key, value) = key_of(first)?;
     let keys = action.later().filter_map(|next| key_of(update_of(next, table)?));
-    let others = keys.filter(|other| other.0 == *key && other.1 != *value).map(|other| &*other.1);
+    let others =
+        keys.filter(|(column, other)| column == key && other != value).map(|(_, other)| &**other);
     let values: Vec<&str> = [&**value].into_iter().chain(others).collect();
     let is_first = action.earlier().all(|previous| update_of(previous, table).is_none());
     if values.len() < 2 || !is_first || action.transaction().is_none() {
@@ -145,7 +146,9 @@ pub(super) fn database_clock(action: Action<'_>) -> Option<Change> {
         sets.extend(edited.map(|literal| set_statement(user, literal)));
     }
     sets.first()?;
-    sets.extend((!is_still_needed).then(|| action.remove()));
+    if !is_still_needed {
+        sets.push(action.remove());
+    }
     Some(repair(format!("the database's clock in {}", action.handler().name), sets))
 }
 
