@@ -165,33 +165,42 @@ impl<'a> Scene<'a> {
     }
 
     fn deadlock(&self) -> Option<Diagnosis<'a>> {
-        // A victim that has not tried again has lost its writes, even if it has dropped the error.
-        let victim = self.outcome.accesses.iter().rfind(|access| {
-            let own = self.outcome.accesses_of(access.execution);
-            let mut later = own.filter(|it| access.signal.at <= it.started_at);
-            access.sqlstate() == Some(DEADLOCK_DETECTED)
-                && self.failed.is_none_or(|failed| std::ptr::eq(failed, *access))
-                && !later.any(Access::has_committed_write)
-        })?;
+        let victim = self.outcome.accesses.iter().rfind(|access| self.is_final_victim(access))?;
         // The others in the cycle have waited for as long as the victim.
-        let waits =
-            |it: &&Access| it.started_at < victim.signal.at && victim.signal.at <= it.signal.at;
-        let waiting: Vec<&Access> = self.outcome.accesses.iter().filter(waits).collect();
+        let broken_at = victim.signal.at;
+        let waiting: Vec<&Access> = self
+            .outcome
+            .accesses
+            .iter()
+            .filter(|it| it.started_at < broken_at && broken_at <= it.signal.at)
+            .collect();
 
         let mut accesses = waiting.clone();
         for wait in &waiting {
             for holder in waiting.iter().filter(|it| it.execution != wait.execution) {
-                let mut earlier = self.outcome.accesses_of(holder.execution);
-                let is_lock = |it: &&Access| it.signal.at <= holder.started_at && it.may_meet(wait);
-                // A foreign key locks a row of another table.
-                let any_write =
-                    |it: &&Access| it.signal.at <= holder.started_at && it.has_written();
-                let write = earlier.clone().rfind(|it| is_lock(it) && it.has_written());
-                accesses
-                    .extend(write.or(earlier.clone().rfind(any_write)).or(earlier.rfind(is_lock)));
+                accesses.extend(self.locking_access(holder, wait));
             }
         }
         Some(Diagnosis::new(Some(Pattern::Deadlock), accesses))
+    }
+
+    /// A deadlock's victim that has not tried again has lost its writes, even if it has dropped the error.
+    fn is_final_victim(&self, access: &Access) -> bool {
+        let own = self.outcome.accesses_of(access.execution);
+        let mut later = own.filter(|it| access.signal.at <= it.started_at);
+        access.sqlstate() == Some(DEADLOCK_DETECTED)
+            && self.failed.is_none_or(|failed| std::ptr::eq(failed, access))
+            && !later.any(Access::has_committed_write)
+    }
+
+    /// Returns the access before `holder`, in its execution, that probably took the lock that `wait` needs.
+    fn locking_access(&self, holder: &Access, wait: &Access) -> Option<&'a Access> {
+        let own = self.outcome.accesses_of(holder.execution);
+        let mut earlier = own.filter(|it| it.signal.at <= holder.started_at);
+        let write = earlier.clone().rfind(|it| it.has_written() && it.may_meet(wait));
+        // A foreign key locks a row of another table.
+        let any_write = earlier.clone().rfind(|it| it.has_written());
+        write.or(any_write).or_else(|| earlier.rfind(|it| it.may_meet(wait)))
     }
 
     /// Finds an effect that has stayed, although the transaction around it has not committed.

@@ -17,6 +17,18 @@ const BUSY_STATUSES: [u16; 4] = [409, 412, 423, 429];
 const NOTHING: &str = "None";
 const BUSY_LOCK: &str = "a busy lock";
 
+/// Returns whether another request's access may have taken the lock that an attempt asks for.
+fn may_hold_lock(rival: &Access, attempt: &Access) -> bool {
+    if attempt.signal.at < rival.started_at {
+        return false;
+    }
+    match attempt.began.item {
+        Some(key) => rival.began.item == Some(key) && rival.has_written(),
+        // An advisory lock belongs to no table.
+        None => attempt.began.stores.is_empty() || rival.may_meet(attempt),
+    }
+}
+
 impl<'a> Judge<'a, '_> {
     /// Returns the evidence that a request was turned away, in a few words.
     pub(super) fn excuse(
@@ -89,18 +101,13 @@ impl<'a> Judge<'a, '_> {
             return false;
         };
         let attempt = own[last];
-        let may_hold_it = |other: &Access| {
-            let is_earlier_rival = other.started_at <= attempt.signal.at
-                && self.outcome.execution_of(other).request != request.request;
-            is_earlier_rival
-                && match attempt.began.item {
-                    Some(key) => other.began.item == Some(key) && other.has_written(),
-                    // An advisory lock belongs to no table.
-                    None => attempt.began.stores.is_empty() || other.may_meet(attempt),
-                }
-        };
+        let mut rivals = self
+            .outcome
+            .accesses
+            .iter()
+            .filter(|other| self.outcome.execution_of(other).request != request.request);
         attempt.has_missed_lock()
-            && self.outcome.accesses.iter().any(may_hold_it)
+            && rivals.any(|rival| may_hold_lock(rival, attempt))
             && !own[last..].iter().any(|access| self.is_compared_write(access))
     }
 
