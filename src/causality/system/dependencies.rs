@@ -23,6 +23,11 @@ use std::collections::BTreeSet;
 /// The number of failed or slow actions of a worker's loop that a step of it depends on.
 const LOOP_TROUBLES_MAX: usize = 2;
 
+/// Returns whether the only action of an execution failed at once.
+fn is_turned_away(actions: &[Performed<'_>]) -> bool {
+    matches!(actions, [only] if only.has_failed() && only.end() < only.start.at + LONG)
+}
+
 impl SystemGraph<'_> {
     pub(super) fn dependencies(&self, path: &Path) -> Vec<Edge> {
         let activity = self.activity;
@@ -65,34 +70,40 @@ impl SystemGraph<'_> {
     fn start_edges(&self, index: usize, until: Time) -> Vec<Edge> {
         let activity = self.activity;
         let execution = &activity.executions[index];
-        let edge = |step: Vertex, otherwise: EdgeKind| match self.has_gone_wrong(step) {
-            true => EdgeKind::InterruptedBy.to(step),
-            false => otherwise.to(step),
-        };
         let troubles = self.troubles(index, until).into_iter();
         let mut edges: Vec<Edge> =
-            troubles.map(|step| edge(step, EdgeKind::ProgramOrder)).collect();
+            troubles.map(|step| self.interruption_or(EdgeKind::ProgramOrder, step)).collect();
         edges.extend(activity.sender(index).map(|it| EdgeKind::Message.to(Vertex::Action(it))));
         edges.extend(activity.delivery_edges(index));
 
         // An attempt that was turned away at once has no part in a race.
-        let matters = |previous: &usize| {
-            let is_refused = |it: &Performed<'_>| it.has_failed() && it.end() < it.start.at + LONG;
-            self.cause.race.is_none()
-                || !matches!(&activity.executions[*previous].actions[..], [only] if is_refused(only))
-        };
-        if let Some(previous) = activity.previous_delivery(index).filter(matters) {
+        if let Some(previous) = activity.previous_delivery(index)
+            && (self.cause.race.is_none()
+                || !is_turned_away(&activity.executions[previous].actions))
+        {
             edges.push(EdgeKind::Message.to(Vertex::Start(previous)));
-            let end = Some(Vertex::End(previous)).filter(|end| self.has_gone_wrong(*end));
-            edges.extend(end.map(|end| EdgeKind::InterruptedBy.to(end)));
+            if self.has_gone_wrong(Vertex::End(previous)) {
+                edges.push(EdgeKind::InterruptedBy.to(Vertex::End(previous)));
+            }
 
             let period = activity.executions[previous].start.at..=execution.start.at;
             let is_between = |event: &Event| {
                 period.contains(&event.at) && event.concerns(execution) && self.is_transport(event)
             };
-            edges.extend(self.events(&is_between).map(|event| edge(event, EdgeKind::Message)));
+            edges.extend(
+                self.events(&is_between)
+                    .map(|event| self.interruption_or(EdgeKind::Message, event)),
+            );
         }
         edges.into_iter().map(|edge| edge.until(until)).collect()
+    }
+
+    fn interruption_or(&self, otherwise: EdgeKind, step: Vertex) -> Edge {
+        if self.has_gone_wrong(step) {
+            EdgeKind::InterruptedBy.to(step)
+        } else {
+            otherwise.to(step)
+        }
     }
 
     /// Returns whether a queue, a broker or a view reports the progress of a message.

@@ -27,7 +27,7 @@ use crate::{
     },
     vocabulary::system::{CommitId, RowChanged, RowCommitted},
 };
-use std::{cell::OnceCell, collections::BTreeMap};
+use std::{cell::OnceCell, cmp::Reverse, collections::BTreeMap};
 
 /// The state of an item after a write.
 #[derive(Clone)]
@@ -47,6 +47,17 @@ pub(crate) struct Version {
     /// The hidden id of a SQL row, or the item's key. A provider's effects have none.
     pub(super) item: Option<EventValue>,
     writer: OnceCell<Option<Place>>,
+}
+
+/// The evidence that an action wrote a version. The fields are compared in order, and the greatest wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct WriterRank {
+    has_position: bool,
+    is_own: bool,
+    is_open: bool,
+    is_named: bool,
+    is_answered: bool,
+    delay_nanos: Reverse<u64>,
 }
 
 fn fields_of(fields: &Fields) -> Vec<Field> {
@@ -266,35 +277,35 @@ impl Activity<'_> {
     }
 
     fn find_writer(&self, index: usize) -> Option<Place> {
-        let event = &self.events[index];
-        let rank = |place: &Place| {
-            let write = self.action(*place);
-            let commit = self.action(self.commit_of(*place));
-            let is_open = (commit.start.at..=commit.end()).contains(&event.at);
-            // A call that has timed out can still take effect.
-            let is_possible = match (commit.position, &self.version(index).commit) {
-                (Some(position), Some(own)) => position == (own.term, own.index),
-                _ => is_open || commit.has_failed(),
-            };
-            let is_own = event.kind.is_row_change() || event.agrees(&write.action.fields);
-            let is_named = self.version(index).is_written_by(write);
-            let is_answered = commit.answer.is_some();
-            let delay =
-                self.served_at(self.commit_of(*place)).as_nanos().abs_diff(event.at.as_nanos());
-            is_possible.then_some((
-                (
-                    commit.position.is_some(),
-                    is_own,
-                    is_open,
-                    is_named,
-                    is_answered,
-                    std::cmp::Reverse(delay),
-                ),
-                *place,
-            ))
-        };
-        let ranked = self.writes_of(self.version(index), event).filter_map(|place| rank(&place));
+        let writes = self.writes_of(self.version(index), &self.events[index]);
+        let ranked = writes.filter_map(|place| Some((self.writer_rank(place, index)?, place)));
         ranked.max().map(|(_, place)| place).or_else(|| self.committer(index))
+    }
+
+    /// Returns `None` if the action cannot have written the version.
+    fn writer_rank(&self, place: Place, index: usize) -> Option<WriterRank> {
+        let event = &self.events[index];
+        let write = self.action(place);
+        let commit = self.action(self.commit_of(place));
+        let is_open = (commit.start.at..=commit.end()).contains(&event.at);
+        // A call that has timed out can still take effect.
+        let is_possible = match (commit.position, &self.version(index).commit) {
+            (Some(position), Some(own)) => position == (own.term, own.index),
+            _ => is_open || commit.has_failed(),
+        };
+        if !is_possible {
+            return None;
+        }
+
+        let served_at = self.served_at(self.commit_of(place));
+        Some(WriterRank {
+            has_position: commit.position.is_some(),
+            is_own: event.kind.is_row_change() || event.agrees(&write.action.fields),
+            is_open,
+            is_named: self.version(index).is_written_by(write),
+            is_answered: commit.answer.is_some(),
+            delay_nanos: Reverse(served_at.as_nanos().abs_diff(event.at.as_nanos())),
+        })
     }
 
     /// Returns the statement that committed a version. A query can write through a function.
