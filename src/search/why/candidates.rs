@@ -138,6 +138,7 @@ impl Candidates {
             ..change.clone()
         };
         let section = change.sets[0].0.rsplit_once('.').map(|(section, _)| section);
+        // A timer must fire well within the time for recovery.
         let shorter = Duration::from_nanos(round_down(self.recovery.as_nanos() / 3, 1)).to_string();
         let timers: Vec<(&str, Override)> = (self.long_timers.iter())
             .filter_map(|path| {
@@ -267,14 +268,9 @@ impl Walk<'_> {
                 true => "none",
                 false => unquoted(shown.node.text(self.text)),
             };
-            let nanos = |value: &str| {
-                Scale::parse(unquoted(value))
-                    .filter(|(scale, _)| *scale == Scale::Duration)
-                    .map(|(_, nanos)| nanos)
-            };
             let is_longer = was != "none"
-                && nanos(place.node.text(self.text))
-                    .zip(nanos(&value))
+                && duration_nanos(place.node.text(self.text))
+                    .zip(duration_nanos(&value))
                     .is_some_and(|(old, new)| old < new);
             let caveat = self
                 .relevance
@@ -291,7 +287,8 @@ impl Walk<'_> {
             let variant: String = value.chars().take_while(char::is_ascii_alphabetic).collect();
             let has_number = value[variant.len()..].contains(['(', '"']) || variant.is_empty();
             let series = has_number.then(|| format!("{} {variant}", shown.path));
-            let duration = value.split('"').filter_map(nanos).max().map(Duration::from_nanos);
+            let duration =
+                value.split('"').filter_map(duration_nanos).max().map(Duration::from_nanos);
             let growth = match (place.node.text(self.text).parse::<u64>(), value.parse::<u64>()) {
                 (Ok(old @ 1..), Ok(new @ 1..)) if self.failing.is_system() => new.div_ceil(old),
                 _ => 1,
@@ -325,6 +322,11 @@ impl Walk<'_> {
 fn unquoted(value: &str) -> &str {
     let inner = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     inner.filter(|inner| matches!(Scale::parse(inner), Some((Scale::Duration, _)))).unwrap_or(value)
+}
+
+fn duration_nanos(value: &str) -> Option<u64> {
+    let (scale, nanos) = Scale::parse(unquoted(value))?;
+    (scale == Scale::Duration).then_some(nanos)
 }
 
 /// Returns the other values of a flag, choice or optional setting.

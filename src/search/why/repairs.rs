@@ -84,12 +84,15 @@ pub(super) fn repairs(
     limits.dedup_by(|one, other| one.sets == other.sets);
     changes.extend(limits);
     // A change that leaves the slice's handlers alone can at best disturb the timing.
-    let is_outside = |change: &Change| {
-        let others =
-            || handlers.iter().filter(|handler| !relevance.handlers.contains(&handler.name));
-        change.sets.iter().all(|(path, _)| others().any(|handler| path.starts_with(&handler.path)))
-    };
-    changes.order_by_key(is_outside);
+    let outside: Vec<_> =
+        handlers.iter().filter(|handler| !relevance.handlers.contains(&handler.name)).collect();
+    changes.order_by_key(|change| {
+        change
+            .sets
+            .iter()
+            .all(|(path, _)| outside.iter().any(|handler| path.starts_with(&handler.path)))
+    });
+
     let rules = failing.scenario().map(|scenario| scenario.faults).unwrap_or_default();
     changes
         .into_iter()
@@ -110,17 +113,18 @@ pub(super) fn split_accesses(failing: &FailingRun<'_>) -> Vec<SplitAccess> {
     let code = &system.code;
     let text = &failing.plan.text;
     let actions = code.handlers.iter().flat_map(|handler| actions_of(handler, code, text));
-    let accesses = actions.filter_map(|write| {
-        let table = *write.writes.first()?;
-        let is_earlier_read = |other: &Action<'_>| {
-            other.span.start < write.span.start && other.reads.contains(&table) && !other.is_write()
-        };
-        let reads = || write.all().filter(is_earlier_read);
-        let is_protected = reads().any(|read| read.shares_transaction_with(write));
-        reads().next().filter(|_| !is_protected)?;
-        Some(SplitAccess { handler: write.handler().name, table, is_in_try: write.is_in_try() })
-    });
-    accesses.collect()
+    actions.filter_map(split_access).collect()
+}
+
+fn split_access(write: Action<'_>) -> Option<SplitAccess> {
+    let table = *write.writes.first()?;
+    let earlier = write.all().filter(|other| other.span.start < write.span.start);
+    let reads: Vec<Action<'_>> =
+        earlier.filter(|other| other.reads.contains(&table) && !other.is_write()).collect();
+    if reads.is_empty() || reads.iter().any(|read| read.shares_transaction_with(write)) {
+        return None;
+    }
+    Some(SplitAccess { handler: write.handler().name, table, is_in_try: write.is_in_try() })
 }
 
 fn repair(description: String, sets: Vec<Override>) -> Change {
