@@ -51,6 +51,7 @@ pub(crate) struct Version {
 
 /// The evidence that an action wrote a version. The fields are compared in order, and the greatest wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::struct_excessive_bools, reason = "independent criteria of a sort key")]
 struct WriterRank {
     has_position: bool,
     is_own: bool,
