@@ -103,7 +103,7 @@ class Folder:
         return int(self._read("runs") or 0)
 
     def found(self) -> list[Finding]:
-        """Returns the failures that the search has found so far. It may be writing the last line."""
+        """Returns the failures found so far. The search may still be writing the last line."""
         return [json.loads(line) for line in self._read("found.jsonl").split("\n")[:-1]]
 
     def note_mapper(self, name: MapperName | None) -> None:

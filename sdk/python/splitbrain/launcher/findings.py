@@ -94,7 +94,10 @@ def _count(number: int, noun: str) -> str:
 
 
 def _tried(report: Race) -> str:
-    schedules, runs = _count(sum(report["tried"].values()), "schedule"), _count(report["runs"], "run")
+    schedules, runs = (
+        _count(sum(report["tried"].values()), "schedule"),
+        _count(report["runs"], "run"),
+    )
     more = report.get("report_runs")
     return f"{schedules} in {runs}" + (f" and {more} more for this report" if more else "")
 
