@@ -12,6 +12,7 @@
 //!
 //! Limits: a schema does not say which fields have defaults, so an example may set more than needed.
 
+mod examples;
 mod names;
 mod steps;
 
@@ -30,23 +31,13 @@ use crate::{
     scenario::prelude::*,
     workload,
 };
-
-/// The nesting depth of an example, which bounds recursive schemas.
-const EXAMPLE_DEPTH_MAX: usize = 4;
-/// An example of a struct with more fields than this sets only the first.
-const EXAMPLE_FIELDS_MAX: usize = 4;
-
-/// Stands for a text in an example.
-const EXAMPLE_TEXT: &str = "\"name\"";
+use examples::{EXAMPLE_TEXT, example, variant_example};
 
 /// The number of variants that the help for an unknown one spells out.
 const VARIANT_EXAMPLES_MAX: usize = 3;
 
 /// The largest number of variants that an error lists with their meanings.
 const EXPLAINED_VARIANTS_MAX: usize = 4;
-
-/// The variants that make the best example, because they are valid in most places.
-const PREFERRED_VARIANTS: [&str; 2] = ["Any", "Rest"];
 
 const OWN_SERVICES: &str = "this protocol has a fixed set of services; for a saga over your own, \
                             use `protocol: System`: `splitbrain new system FILE` writes one";
@@ -292,8 +283,11 @@ impl<'a> TypedValue<'a> {
     fn help_with_unknown_variant(&self) -> Option<String> {
         let Schema::Choices(choices) = unwrapped(self.schema) else { return None };
         let name = self.node.name(self.text)?;
-        let refitted = self.in_other_variants(choices);
         let nearest = suggest(name, choices.iter().map(|choice| choice.name));
+        if nearest.is_some_and(|near| strsim::damerau_levenshtein(name, near) <= 1) {
+            return None;
+        }
+        let refitted = self.in_other_variants(choices);
         if !refitted.is_empty()
             && !refitted.iter().any(|it| nearest.is_some_and(|near| it.starts_with(near)))
         {
@@ -491,48 +485,5 @@ impl<'a> TypedValue<'a> {
             (Some(Quantity::Probability), Some(content)) => content.parse::<Probability>().is_ok(),
             _ => false,
         }
-    }
-}
-
-/// Returns a valid value of a schema.
-fn example(schema: Schema, depth: usize) -> String {
-    let inner = |schema| example(schema, depth + 1);
-    match unwrapped(schema) {
-        Schema::One(Quantity::Text) => EXAMPLE_TEXT.to_owned(),
-        Schema::One(quantity) => quantity.words().1.to_owned(),
-        _ if EXAMPLE_DEPTH_MAX < depth => "…".to_owned(),
-        Schema::Choices(choices) => {
-            let preferred = choices.iter().find(|it| PREFERRED_VARIANTS.contains(&it.name));
-            let choice = preferred.or(choices.first());
-            choice.map(|choice| variant_example(choice, depth + 1)).unwrap_or_default()
-        }
-        Schema::Tuple([first, _]) if first().quantity() == Some(Quantity::PointInTime) => {
-            r#"("0s", "1s")"#.to_owned()
-        }
-        Schema::Tuple(items) => {
-            let items: Vec<String> = items.iter().map(|item| inner(item())).collect();
-            format!("({})", items.join(", "))
-        }
-        Schema::Fields(fields) => {
-            let is_optional = |field: &&FieldSchema| matches!((field.form)(), Schema::Optional(_));
-            let mut fields: Vec<_> = fields.iter().filter(|it| !is_optional(it)).collect();
-            if EXAMPLE_FIELDS_MAX < fields.len() {
-                fields.truncate(1);
-            }
-            // The first occurrence of an event is the only one that every run has.
-            fields.retain(|field| field.name != "nth");
-            let fields = fields.iter().map(|it| format!("{}: {}", it.name, inner((it.form)())));
-            format!("({})", fields.collect::<Vec<_>>().join(", "))
-        }
-        Schema::List(item) => format!("[{}]", inner(item())),
-        Schema::Map(item) => format!("{{\"name\": {}}}", inner(item())),
-        Schema::Optional(_) | Schema::Within(..) => unreachable!("the schema is unwrapped"),
-    }
-}
-
-fn variant_example(variant: &VariantSchema, depth: usize) -> String {
-    match variant.holds {
-        Schema::Tuple([]) => variant.name.to_owned(),
-        holds => format!("{}{}", variant.name, example(holds, depth)),
     }
 }

@@ -90,7 +90,7 @@ fn a_chaos_sweep_gives_the_same_results_for_any_thread_count() {
 fn an_error_in_the_chaos_section_reports_its_position_and_a_fix() {
     let folder = folder("chaos_mistakes");
     let check = |set| folder.expect(2, &["check", "s.ron", "--set", set]);
-    assert_contains(&check("chaos.crashes=false"), &["s.ron:7:", "`crash`"]);
+    assert_contains(&check("chaos.crashes=false"), &["s.ron:7:", "`crash: false`"]);
     assert_contains(&check("chaos.outage_max=0s"), &["s.ron:7:", "outage_max"]);
     let rule = r#"faults=[(id: "chaos_pause", when: At("1ms"), do: Pause(node: Any, for: "1ms"))]"#;
     let clash = folder.expect(2, &["check", "s.ron", "--chaos", "--set", rule]);

@@ -77,7 +77,6 @@ fn a_wrong_value_gets_one_error_whose_help_repairs_it() {
         (r#"loss: "5%""#, "loss: 0.05", r#""5%""#),
         (r#"down: "50ms""#, "down: 50", r#""50ms""#),
         (r#"down: "50ms""#, "down: Forever", r#""Forever""#),
-        (r#"Every("1s")"#, r#"Interval("1s")"#, r#"Every("1s")"#),
         (r#"down: "50ms""#, r#"down: Uniform("1ms", "5ms")"#, r#""1ms..5ms""#),
         (r#"latency: "5ms""#, r#"latency: "1ms..5ms""#, r#"Uniform("1ms", "5ms")"#),
         (r#"when: At("500ms")"#, r#"when: "500ms""#, r#"At("500ms")"#),
@@ -135,6 +134,11 @@ fn a_fault_with_another_usual_name_is_offered_under_ours() {
     ] {
         assert_contains(&help_of(&replaced("do: Crash", &format!("do: {wrong}"))), &[right]);
     }
+}
+
+#[test]
+fn an_unknown_variant_is_offered_as_one_that_can_hold_its_value() {
+    assert_contains(&help_of(&replaced("Every(", "Interval(")), &[r#"perhaps Every("1s")"#]);
 }
 
 #[test]

@@ -1,4 +1,8 @@
 //! The steps of a violation whose checker tells its own story, as `Serial` does for a race.
+//!
+//! ```text
+//!   Finding.account ──▶ one step for each of its steps, in place of the causal slice
+//! ```
 
 use super::step::{Shape, Step, StepKind};
 use crate::engine::{

@@ -18,7 +18,7 @@ use crate::{
         FindingKind,
         serial::{self, Judgement, NO_NEW_ERRORS, Outcome, judge},
     },
-    scenario::schedules::describe_exception,
+    scenario::schedules::{describe_exception, kind_of_exception},
     search::prelude::*,
 };
 
@@ -167,7 +167,7 @@ impl Attempt {
                 return Trial { undecided, ..Trial::default() };
             }
         }
-        let kind = exception.split(':').next().unwrap_or_default();
+        let kind = kind_of_exception(exception);
         let cause = Cause::new(NO_NEW_ERRORS, kind, exception, &self.case);
         Trial { causes: vec![cause], ..Trial::default() }
     }

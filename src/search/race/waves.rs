@@ -17,8 +17,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 /// Enough to keep many threads busy. Each case of a wave holds its outcome in memory.
 const WAVE_SIZE_MAX: u64 = 256;
-/// A wave adds at most this share to the runs so far, so a stop at the first failure wastes little.
-const GROWTH_DIVISOR: u64 = 4;
+/// A wave adds at most this share to the schedules so far, so a stop at a failure wastes little.
+const GROWTH_DIVISOR: u64 = 2;
 /// A wave leaves this many runs for each of its cases. Three actors need up to 12 serial runs.
 const RUNS_PER_CASE: u64 = 13;
 
@@ -61,7 +61,7 @@ impl Search<'_> {
 
     fn wave_size(&self) -> usize {
         let affordable = self.runs.remaining() / RUNS_PER_CASE;
-        let grown = 2 + self.runs.spent() / GROWTH_DIVISOR;
+        let grown = 1 + self.result.tried.values().sum::<u64>() / GROWTH_DIVISOR;
         affordable.min(grown).clamp(1, WAVE_SIZE_MAX) as usize
     }
 

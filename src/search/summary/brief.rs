@@ -85,11 +85,12 @@ impl SummaryWriter<'_> {
             self.paragraph("bound", "", &bound.describe(self.verb_of_failure()));
         }
         self.ending();
+        let has_advice = self.seed_to_reproduce(account).is_none();
         self.gaps(account, &|gap| {
             // The verdict or the advice has already said that no seed exercised the property.
             let is_about = |property: &str| gap.property.as_deref() == Some(property);
             gap.kind == GapKind::Seeds && verdict.too_seldom().is_some() && gap.property.is_some()
-                || account.impossible.iter().any(|it| is_about(&it.property))
+                || has_advice && account.impossible.iter().any(|it| is_about(&it.property))
         });
         self.omissions(account, false);
         self.next_command(account);

@@ -33,13 +33,18 @@ pub(super) fn search_command(header: &SweepHeader, search: NextSearch) -> String
 }
 
 impl SummaryWriter<'_> {
-    /// Writes the suggested next command, unwrapped so that it can be copied.
-    pub(super) fn next_command(&mut self, account: &Account) {
+    /// Returns a seed that shows a failure, or why there is no verdict.
+    pub(super) fn seed_to_reproduce(&self, account: &Account) -> Option<u64> {
         let unknown = account.gaps.iter().filter(|gap| gap.severity == Severity::Inconclusive);
         let first = self.header.seeds.block(0).next().map(|seed| seed.0);
         let seed_of = |gap: &Gap| if gap.kind == GapKind::Model { first } else { gap.seed };
-        let unknown = || unknown.filter_map(seed_of).min();
-        let command = match illustrating_seed(self.header, &self.result.tally).or_else(unknown) {
+        let failing = illustrating_seed(self.header, &self.result.tally);
+        failing.or_else(|| unknown.filter_map(seed_of).min())
+    }
+
+    /// Writes the suggested next command, unwrapped so that it can be copied.
+    pub(super) fn next_command(&mut self, account: &Account) {
+        let command = match self.seed_to_reproduce(account) {
             Some(seed) => reproduce_command(self.header, seed),
             None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {
                 self.undecided(account)

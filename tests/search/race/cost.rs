@@ -1,4 +1,6 @@
 //! A search stays within its budget, tells a failure at once, and loses no finding by its reductions.
+//!
+//! The soak compares the reduced search with the unreduced one on new generated systems.
 
 use super::{
     BANK, Model, WITHDRAW, assert_says, failures,
@@ -41,7 +43,7 @@ fn a_search_that_leaves_schedules_untried_has_made_exactly_its_budget_of_runs() 
 #[test]
 fn fail_fast_stops_at_the_first_failure() {
     let report = json(&format!("splitbrain race {} --fail-fast", BANK.save("fail_fast")));
-    assert_eq!(failures(&report), ["serial: accounts.balance, app.act"]);
+    assert_eq!(failures(&report), ["serial: accounts.balance, the answer of app.act"]);
     assert_eq!(report["stopped"], true);
     assert!(count(&report, "runs") <= 15, "{report}");
     assert!(0 < count(&report, "report_runs"), "{report}");
@@ -63,7 +65,7 @@ fn fail_fast_goes_on_after_a_warning() {
 #[test]
 #[ignore = "slow"]
 fn a_long_search_prints_a_failure_at_once_and_reports_it_after_an_interrupt() {
-    let handler = |number| WITHDRAW.replace("act", &format!("h{number}"));
+    let handler = |number| WITHDRAW.replacen("act", &format!("h{number}"), 1);
     let handlers: Vec<String> = (0..60).map(handler).collect();
     let call = |number| format!(r#"(to: "app.h{number}", think: "1s", operations_max: 1)"#);
     let calls: Vec<String> = (0..60).map(call).collect();

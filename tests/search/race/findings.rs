@@ -1,4 +1,6 @@
 //! A finding names its pattern and its repair, and `race` reaches retries and delayed jobs.
+//!
+//! Each test races a small model, and reads the screen or the JSON of its findings.
 
 use super::{BANK, Model, assert_says, failures, json, output};
 

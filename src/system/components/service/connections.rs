@@ -9,6 +9,7 @@
 //! a lock. As with TCP, only an unreachable primary ends it, after `keepalive`.
 
 mod pool;
+mod session;
 
 use super::{
     Service, access_log,
@@ -35,6 +36,7 @@ use crate::{
 };
 use pool::PoolState;
 use serde::Serialize;
+use session::{InFlight, Primary, Session};
 use std::{collections::BTreeMap, fmt};
 
 /// With more open sessions than this, those that wait for a lock retransmit less and less often.
@@ -42,56 +44,6 @@ const MANY_SESSIONS: usize = 128;
 
 /// Stands for the task of a request that an application makes outside its handlers.
 pub(super) const NO_TASK: u64 = u64::MAX;
-
-/// The other end of a session. That of a read-only one may be a standby.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
-struct Primary {
-    node: NodeId,
-    term: u32,
-}
-
-/// A statement without a reply.
-#[derive(Clone, Serialize)]
-struct InFlight {
-    since: Time,
-    retransmissions: u32,
-    /// Whether the primary has reported a wait since the last transmission.
-    is_acknowledged: bool,
-    /// Whether a new session may run it after a reset.
-    is_repeatable: bool,
-    /// Whether any primary may have received it.
-    was_sent: bool,
-    unreachable_since: Option<Time>,
-}
-
-#[derive(Clone, Serialize)]
-struct Session {
-    database: usize,
-    /// `None` until it is connected. Its first statement has then not been sent.
-    primary: Option<Primary>,
-    /// The latest statement.
-    statement: Statement,
-    in_flight: Option<InFlight>,
-    /// Whether its handler has left it, and only its rollback remains.
-    is_abandoned: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    on_standby: bool,
-}
-
-impl Session {
-    /// Returns the failure of the statement that a handler waits for, if the session ends now.
-    fn failure(&self) -> Option<Reason> {
-        let in_flight = self.in_flight.as_ref().filter(|_| !self.is_abandoned)?;
-        let is_unknown =
-            in_flight.was_sent && self.statement.ending == Ending::Commit && !self.on_standby;
-        Some(if is_unknown { Reason::Timeout } else { Reason::Unavailable })
-    }
-
-    /// Returns whether another standby may run its statement.
-    fn can_switch_standby(&self) -> bool {
-        self.on_standby && self.in_flight.as_ref().is_some_and(|in_flight| in_flight.is_repeatable)
-    }
-}
 
 /// The open sessions of an instance.
 #[derive(Clone, Default, Serialize)]

@@ -1,4 +1,6 @@
 //! The usual patterns of races: how each shows in the accesses, and how it is usually repaired.
+//!
+//! A pattern is inferred from the accesses of one run, so its repair is only the usual one.
 
 use super::{
     Access, Scene, Target,

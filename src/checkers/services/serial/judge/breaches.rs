@@ -1,4 +1,8 @@
 //! Words the violations: the sentence of each witness, its subjects, and the setting that accepts it.
+//!
+//! ```text
+//!   a mismatch · a new error · a failed check ──▶ Breach
+//! ```
 
 use super::{
     Acceptance, Actor, Answer, Breach, Contrast, Damage, Difference, Execution, Judge, Mismatch,
