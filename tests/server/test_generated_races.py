@@ -3,6 +3,7 @@
 `racing/generated/variations.py` draws them, from SPLITBRAIN_FIRST_SEED on.
 """
 
+import re
 import runpy
 
 import pytest
@@ -52,6 +53,13 @@ def test_a_race_is_told_with_its_pattern_and_its_repair(race, offset):
 
     repair = REPAIRS[variation.pattern][VARIATIONS["MAPPERS"].index(variation.mapper)]
     assert ("INCR" if variation.stored == "key" else repair) in output, variation
+
+    if variation.pattern == "effect before its commit":
+        assert re.search(rf"publishes publish to celery with_{variation.mapper}.py:\d+", output)
+    if variation.pattern == "deadlock":
+        assert re.search(r"#\d writes [^#]* \(id \d\)", output)
+    if variation.pattern == "write skew":
+        assert re.search(r"VIOLATED write skew: \w+.is_open", output)
 
 
 @pytest.mark.parametrize("offset", range(COUNT))

@@ -111,6 +111,12 @@ class Execution(Context):
         #: In seconds. It is counted only in a schedule.
         self.slept = 0.0
 
+    def enqueue_from(
+        self, place: str | None, queue: str, job: str, fields: Fields, after: float
+    ) -> None:
+        """Is `enqueue`, with the line that stories show."""
+        self._request(Enqueue(self.task, queue, job, _encoded(fields), nanoseconds(after), place))
+
     def end(
         self, fields: Mapping[str, object], reason: str | None, has_raised: bool | None = None
     ) -> None:

@@ -190,10 +190,13 @@ class Call(Request):
 @dataclass
 class Enqueue(Request):
     do = "enqueue"
+    optional = ("timeout", "place")
     queue: str
     job: str
     fields: EncodedFields
     after: int | None
+    #: The line that sends it.
+    place: str | None = None
 
 
 @dataclass
@@ -297,6 +300,7 @@ class UseCache(Effect):
 @dataclass
 class RedisSend(Effect):
     do = "redis_send"
+    optional = ("claims",)
     connection: int
     first: bool
     task: int | None
@@ -306,6 +310,8 @@ class RedisSend(Effect):
     reads: list[str | None]
     writes: list[str | None]
     timeout: int | None
+    #: Whether it may be an attempt to take a lock.
+    claims: bool | None = None
 
 
 @dataclass

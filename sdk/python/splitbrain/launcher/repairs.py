@@ -17,6 +17,8 @@ class _Words(NamedTuple):
     increment: str
     #: The repair of each other pattern. `{lock}` stands for the one above.
     patterns: dict[str, str]
+    #: Those of a check before an insert, by what has gone wrong with the insert.
+    insertions: dict[str, str]
 
 
 _DJANGO = _Words(
@@ -26,7 +28,6 @@ _DJANGO = _Words(
         "stale save of a whole row": "save(update_fields=[...]) with only the fields that change, "
         "or {lock}",
         "stale check": "{lock}, or put the check into filter(...).update(...) and test its result",
-        "check before an insert": "add a UniqueConstraint, and call get_or_create()",
         "write skew": "lock the rows that the check reads, or their parent, with "
         "select_for_update() in transaction.atomic()",
         "update of a deleted row": "{lock}, and handle DoesNotExist",
@@ -37,6 +38,13 @@ _DJANGO = _Words(
         "half-done request": "write in one transaction.atomic(), and let a task that is retried "
         "do the rest",
     },
+    insertions={
+        "duplicate": "add a UniqueConstraint, and call get_or_create()",
+        "conflict": "call get_or_create() or update_or_create() with the unique fields as the "
+        "lookup, or catch IntegrityError around transaction.atomic()",
+        "same_value": "lock a parent row before the read, with select_for_update() in "
+        "transaction.atomic(), or take the value from a sequence",
+    },
 )
 _SQLALCHEMY = _Words(
     lock="read with with_for_update()",
@@ -44,8 +52,6 @@ _SQLALCHEMY = _Words(
     patterns={
         "stale save of a whole row": "assign only the attributes that change, or {lock}",
         "stale check": "{lock}, or put the check into update().where(...) and test its rowcount",
-        "check before an insert": "add a UniqueConstraint, and use "
-        "insert().on_conflict_do_nothing() or on_conflict_do_update()",
         "write skew": "lock the rows that the check reads, or their parent, with with_for_update()",
         "update of a deleted row": "{lock}, and handle a result of None",
         "effect before its commit": "send it after session.commit()",
@@ -54,6 +60,14 @@ _SQLALCHEMY = _Words(
         "deadlock": "lock the rows in one order first, with order_by(Model.id).with_for_update()",
         "half-done request": "call session.commit() once, and let a task that is retried do the "
         "rest",
+    },
+    insertions={
+        "duplicate": "add a UniqueConstraint, and use insert().on_conflict_do_nothing() or "
+        "on_conflict_do_update()",
+        "conflict": "use insert().on_conflict_do_nothing() or on_conflict_do_update(), or catch "
+        "IntegrityError and read the row again",
+        "same_value": "lock a parent row before the read, with with_for_update(), or take the "
+        "value from a Sequence",
     },
 )
 _WORDS: dict[MapperName, _Words] = {"django": _DJANGO, "sqlalchemy": _SQLALCHEMY}
@@ -66,6 +80,8 @@ def repair_of(finding: Finding, mapper: MapperName | None) -> str | None:
         return finding.get("repair")
 
     words = _WORDS[mapper]
+    if (insertion := target["insertion"]) in words.insertions:
+        return words.insertions[insertion]
     if pattern in words.patterns:
         return words.patterns[pattern].format(lock=words.lock)
     if pattern != "lost update":

@@ -83,6 +83,8 @@ class Target(TypedDict):
     is_key: bool
     column: str | None
     increment: int | None
+    #: After a check before an insert: `duplicate`, `conflict` or `same_value`.
+    insertion: str | None
 
 
 class _Explanation(TypedDict, total=False):

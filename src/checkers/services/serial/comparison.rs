@@ -13,7 +13,7 @@ mod difference;
 mod masks;
 mod value;
 
-pub(super) use difference::{Contrast, Difference};
+pub(super) use difference::{Contrast, Difference, absence};
 pub(super) use value::clipped;
 
 use super::outcome::{Execution, Outcome, Role, Values, WrittenRow};

@@ -47,6 +47,28 @@ pub(crate) struct Target {
     pub(crate) column: Option<String>,
     /// The amount that the losing actor has meant to add to that column.
     pub(crate) increment: Option<i64>,
+    /// What has gone wrong with the insert that follows a check.
+    pub(crate) insertion: Option<Insertion>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Insertion {
+    /// Nothing has stopped the second row.
+    Duplicate,
+    /// A unique constraint has stopped it, and the actor does not cope with that.
+    Conflict,
+    /// Both rows are wanted, but each needs a value of its own, such as the next number.
+    SameValue,
+}
+
+impl Insertion {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Duplicate => "duplicate",
+            Self::Conflict => "conflict",
+            Self::SameValue => "same_value",
+        }
+    }
 }
 
 /// What a finding has observed.
@@ -63,6 +85,8 @@ pub(super) enum Symptom<'a> {
     Error {
         sentence: String,
         execution: &'a Execution,
+        /// The run of all actors in the order of their starts.
+        reference: &'a Outcome,
     },
     DroppedError {
         sentence: String,
@@ -94,7 +118,7 @@ struct Scene<'a> {
     failed: Option<&'a Access>,
     /// The indexes of the executions whose answers are part of the finding.
     answered: Vec<usize>,
-    /// The closest serial run, if the outcome differs from it.
+    /// The serial run that the outcome is contrasted with. A warning has none.
     reference: Option<&'a Outcome>,
 }
 
@@ -144,7 +168,8 @@ impl<'a> Scene<'a> {
                     scene.focus_on(lead);
                 }
             }
-            Symptom::Error { execution, .. } => {
+            Symptom::Error { execution, reference, .. } => {
+                scene.reference = Some(reference);
                 let mut executions = outcome.executions.iter();
                 let index = executions.position(|it| std::ptr::eq(it, *execution));
                 scene.answered.extend(index);

@@ -185,10 +185,12 @@ struct OtherAnswer<'a> {
 }
 
 impl Mismatch<'_> {
-    /// Orders the references by how well they explain the outcome.
+    /// Orders the references by how well they explain the outcome. Of two that are equally close, the
+    /// one with the answers that the clients got shows the damage to the rows.
     fn distance(&self) -> impl Ord + use<> {
         let sources: BTreeSet<&str> = self.differences.iter().map(|it| it.source).collect();
-        (self.answers.len(), sources.len(), self.differences.len())
+        let of_answers = self.differences.iter().filter(|it| it.is_of_answer()).count();
+        (self.answers.len(), sources.len(), self.differences.len(), of_answers)
     }
 }
 
@@ -265,7 +267,8 @@ impl<'a> Judge<'a, '_> {
                     .any(|(own, own_cause)| (own.handler, own_cause) == (execution.handler, cause))
             };
             if !self.is_in_a_full_order(&has_same)? {
-                return Ok(Some(self.error_breach(execution, cause)));
+                let reference = self.first_reference()?;
+                return Ok(Some(self.error_breach(execution, cause, &reference)));
             }
         }
         Ok(None)

@@ -11,7 +11,7 @@ use crate::{
     base::text::sanitize::sanitize,
     checkers::{
         CheckResult, Verdict,
-        serial::{Damage, Explanation, NO_NEW_ERRORS, Step},
+        serial::{Damage, Explanation, Insertion, NO_NEW_ERRORS, Step},
     },
     cli::{
         commands::run::{expectation, write_page},
@@ -194,7 +194,12 @@ impl Finding {
         let explanation = self.cause.explanation.as_ref();
         let target = explanation.map(|it| {
             let target = &it.target;
-            json!({"is_key": target.is_key, "column": target.column, "increment": target.increment})
+            json!({
+                "is_key": target.is_key,
+                "column": target.column,
+                "increment": target.increment,
+                "insertion": target.insertion.map(Insertion::name),
+            })
         });
         json!({
             "property": self.cause.property,

@@ -59,7 +59,7 @@ pub(super) fn begin_execution(task: u64, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// Reports any access but a statement of a session.
+/// Reports any access but a statement of a session or a command of Redis.
 #[inline]
 pub(super) fn begin_action(
     task: u64,
@@ -69,6 +69,22 @@ pub(super) fn begin_action(
 ) {
     if let Some(after) = answers_of(task, ctx) {
         begin(described(task, Channel::Slot(slot), after, &action()), ctx);
+    }
+}
+
+/// Reports commands of Redis. Unless they claim a key, as `SET NX` does, a write that changes
+/// nothing has met no lock: it is the `DEL` of a missing key, or an `EXEC` that has lost its update.
+pub(super) fn begin_commands(
+    task: u64,
+    slot: usize,
+    action: &Action,
+    may_claim: bool,
+    ctx: &mut Ctx<'_>,
+) {
+    if let Some(after) = answers_of(task, ctx) {
+        let mut access = described(task, Channel::Slot(slot), after, action);
+        access.tries_lock &= u16::from(may_claim);
+        begin(access, ctx);
     }
 }
 
@@ -135,7 +151,7 @@ fn described(task: u64, channel: Channel, after: u32, action: &Action) -> Access
         item,
         fixed,
         locks: 0,
-        // A write of a key fails only if it has a condition, as `SET NX` does.
+        // A write of a key fails only if it has a condition, as `cache.add` does.
         tries_lock: (item.is_some() && kind == AccessKind::Write).into(),
         text: Symbol::new(text),
         place: place.map(Symbol::new),

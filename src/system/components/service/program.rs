@@ -24,7 +24,7 @@ use super::{
     leases::schedule_renewal, notes,
 };
 use crate::{
-    base::run_limit::with_text_steps,
+    base::{run_limit::with_text_steps, text::sanitize::sanitize},
     blocks::program::{
         Call, Instance, application_boot,
         json::{Object, quote, unknown},
@@ -341,7 +341,14 @@ impl Service {
         }
         let fields = &decoder.context.fields;
         let call = self.client.peek_id();
-        let action = || notes::request(None, (route, &request), fields, decoder.model);
+        let place: Option<String> = effect.optional("place")?;
+        let action = || {
+            let mut action = notes::request(None, (route, &request), fields, decoder.model);
+            if let Some(place) = &place {
+                action.text = format!("{} [{}]", action.text, sanitize(place));
+            }
+            action
+        };
         ctx.note(|| Work::Began { task, slot: slot_of(id), call, action: action() });
         access_log::begin_action(task, slot_of(id), action, ctx);
         if let Some(uses) = ItemUses::of(task, ctx) {

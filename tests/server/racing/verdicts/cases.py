@@ -38,7 +38,7 @@ def locking(db, table, actor):
 
 
 def test_two_equal_new_rows(race, db):
-    """Violation | check before an insert: visits.hits | is 1, but one at a time it is 2"""
+    """Violation | check before an insert: visits.hits | it is 2 | add a unique constraint"""
     db.execute("CREATE TABLE visits (id serial PRIMARY KEY, page text, hits int)")
 
     def visit():
@@ -49,7 +49,7 @@ def test_two_equal_new_rows(race, db):
 
 
 def test_the_one_column_that_differs(race, db):
-    """Violation | card.position is 0, but one at a time it is 1 | inserts position 0"""
+    """Violation | card.position is 0, but one at a time it is 1 | inserts position 0 | a parent"""
     db.execute("CREATE TABLE card (a text, b text, c text, d text, e text, position int)")
 
     def append():
@@ -57,6 +57,17 @@ def test_the_one_column_that_differs(race, db):
         db.execute("INSERT INTO card VALUES ('a', 'b', 'c', 'd', 'e', %s)", [count])
 
     race(append, crashes="off")
+
+
+def test_the_next_number(race, db):
+    """Violation | 23505 | take the value from a sequence | not add a unique constraint"""
+    db.execute("CREATE TABLE invoice (number int UNIQUE); INSERT INTO invoice VALUES (1)")
+
+    def issue():
+        (last,) = db.execute("SELECT max(number) FROM invoice").fetchone()
+        db.execute("INSERT INTO invoice VALUES (%s)", [last + 1])
+
+    race(issue, crashes="off")
 
 
 def test_a_crash_warns_in_the_summary(race, db):
@@ -102,7 +113,7 @@ def test_a_conflict(race, db):
 
 
 def test_a_dropped_write(race, db):
-    """Violation | check before an insert | value.colour in the answer"""
+    """Violation | check before an insert | value.colour in the answer | ON CONFLICT DO UPDATE"""
     db.execute("CREATE TABLE walls (id int PRIMARY KEY, colour text)")
     insert = "INSERT INTO walls VALUES (1, %s) ON CONFLICT DO NOTHING"
 
@@ -134,7 +145,7 @@ def test_a_job_that_skips_its_turn(race, db):
 
 
 def test_a_job_that_claims_to_have_run(race, db):
-    """Violation | report.runs is 1, but one at a time it is 2 | pg_try_advisory | not nightly="""
+    """Violation | skipped at a busy lock: report.runs is 1 | lock(7) → busy | not nightly="""
     race(nightly_job(db, "done", "done"), crashes="off")
 
 
@@ -279,7 +290,7 @@ def labelling(db):
 
 
 def test_a_response_that_the_actor_drops(race, db):
-    """Violation | fails (500) | [no_new_errors] | 23505"""
+    """Violation | fails (500) | [no_new_errors] | 23505 | handle the conflict"""
     import flask
 
     site = flask.Flask(__name__)
@@ -302,6 +313,24 @@ def test_an_error_that_the_actor_drops(race, db):
             print(error)
 
     race(try_once, crashes="off")
+
+
+def test_a_write_that_a_savepoint_undoes(race, db):
+    """passed | not warning"""
+    db.execute("CREATE TABLE page (id int PRIMARY KEY, hits int); CREATE TABLE news (page int)")
+
+    def visit():
+        with db.transaction():
+            if db.execute("UPDATE page SET hits = hits + 1").rowcount:
+                return
+            try:
+                with db.transaction():
+                    db.execute("INSERT INTO news VALUES (1)")
+                    db.execute("INSERT INTO page VALUES (1, 1)")
+            except psycopg.IntegrityError:
+                db.execute("UPDATE page SET hits = hits + 1")
+
+    race(visit, crashes="off")
 
 
 def test_a_race_in_a_retry(race, db):
@@ -378,7 +407,7 @@ def holding_and_paying(db, expire):
 
 
 def test_a_paid_booking_that_expires(race, db, celery):
-    """Violation | the clock skips 900s to a delayed job | expire #1 writes"""
+    """Violation | booking.state is expired | the clock skips 900s to a delayed job"""
 
     @celery.task
     def expire():
@@ -400,7 +429,7 @@ def test_a_booking_that_expires_unless_it_is_paid(race, db, celery):
 
 
 def test_tasks_that_are_days_apart(race, db, celery):
-    """passed"""
+    """passed | not warning"""
 
     @celery.task
     def move(old, new):
@@ -410,7 +439,7 @@ def test_tasks_that_are_days_apart(race, db, celery):
         move.apply_async(("new", "reminded"), countdown=86400)
         move.apply_async(("reminded", "closed"), countdown=7 * 86400)
 
-    race(invite, once=[invite], crashes="off")
+    race(invite, crashes="off")
 
 
 def test_a_task_that_schedules_itself(race, db, celery):

@@ -77,6 +77,31 @@ def test_watch_and_a_check(race):
     race(lambda: client.transaction(attempt, "n"), check=lambda: client.get("n") != b"0")
 
 
+def test_a_failed_watch_is_no_busy_lock(race):
+    """Violation | redis.n | is 1, but one at a time it is 2"""
+
+    def count():
+        with client.pipeline() as pipeline:
+            pipeline.watch("n")
+            value = int(pipeline.get("n") or 0)
+            pipeline.multi()
+            try:
+                pipeline.set("n", value + 1).execute()
+            except redis.WatchError:
+                return
+
+    race(count, crashes="off")
+
+
+def test_ids_that_are_overwritten(race):
+    """passed | unchecked the generated values of redis.ids"""
+
+    def append():
+        client.set("ids", (client.get("ids") or b"") + uuid.uuid4().hex.encode())
+
+    race(append, crashes="off")
+
+
 def test_generated_keys_and_values(race, sql):
     """passed"""
 

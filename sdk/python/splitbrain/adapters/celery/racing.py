@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import itertools
 import pickle
+import sys
 from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-from ...app import files
+from ...app import files, places
 from ...app.handlers import Execution
 from ...race import scenario
 from ...race.host import has_details, reject
@@ -25,6 +26,13 @@ _NAMED_MAX = 40
 _DELAY_MAX = 60
 #: The number of times that a task runs which always schedules itself again.
 _ROUNDS_MAX = 3
+
+
+def _sending_line() -> str | None:
+    frames = places.callers(sys._getframe())
+    return places.innermost(
+        one for one in frames if not one.f_globals.get("__name__", "").startswith("celery.")
+    )
 
 
 class Tasks:
@@ -85,8 +93,9 @@ class Tasks:
         is_late = bool(task.acks_late)
         job = self._jobs.get((name, is_late), self._jobs[None, is_late])
         delay = delay if has_details() else min(delay, _DELAY_MAX)
+        place = _sending_line() if has_details() else None
         # No comparison counts the field `token`.
-        TEST.observed.enqueue(scenario.QUEUES[is_late], job, token=number, after=delay)
+        TEST.observed.enqueue_from(place, scenario.QUEUES[is_late], job, {"token": number}, delay)
 
     @CELERY.guard
     def run(self, job: Execution) -> None:

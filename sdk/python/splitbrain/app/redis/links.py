@@ -127,6 +127,8 @@ class Link:
             writes=writes,
             timeout=nanoseconds(self.timeout) if self.timeout else None,
         )
+        if "race_details" in wire.FEATURES:
+            effect.claims = any(map(protocol.may_claim, commands))
         Sandbox.current.effects.add(effect.to_json())
         self._has_sent, self._prelude = True, []
 

@@ -21,6 +21,8 @@ _KEY_BYTES_MAX = 120
 _ITEMS_SHOWN_MAX = 6
 _WORD = re.compile(r"[\w:.*/{}@+-]+")
 _HEX = re.compile(r"[0-9a-f]{32,40}")
+#: Besides `SET NX`, the commands with which a client may take a lock.
+_CLAIMS = (b"EVAL", b"EVALSHA", b"FCALL", b"HSETNX", b"MSETNX", b"SETNX")
 
 
 def take_commands(buffer: bytearray) -> list[Command]:
@@ -44,6 +46,12 @@ def _parse(buffer: bytearray) -> tuple[Command, int] | None:
         position = end + 2 + int(buffer[position + 1 : end]) + 2
         command.append(bytes(buffer[end + 2 : position - 2]))
     return (command, position) if position <= len(buffer) else None
+
+
+def may_claim(command: Command) -> bool:
+    """Returns whether a command that changes nothing may have met a lock."""
+    name = command[0].upper()
+    return name in _CLAIMS or (name == b"SET" and b"NX" in map(bytes.upper, command[3:]))
 
 
 def pack(message: Any) -> str:

@@ -17,7 +17,7 @@ use crate::{
     },
     vocabulary::sentences::describe_event,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of values that a description gives of a row.
 const VALUES_SHOWN_MAX: usize = 4;
@@ -105,7 +105,19 @@ pub(super) fn differing_fields(one: Option<&Compared>, other: Option<&Compared>)
 }
 
 fn shown(values: &Compared, field: &str) -> String {
-    values.get(field).map_or_else(|| "NULL".to_owned(), Value::to_string)
+    values.get(field).map_or_else(|| absence(values, field).to_owned(), Value::to_string)
+}
+
+/// Describes a field without a value. A JSON value has one only for each leaf.
+pub(in super::super) fn absence<T>(values: &BTreeMap<String, T>, field: &str) -> &'static str {
+    let is_below = |name: &String| name.strip_prefix(field).is_some_and(|it| it.starts_with('.'));
+    if values.keys().any(is_below) {
+        "not empty"
+    } else if field.contains('.') {
+        "missing"
+    } else {
+        "NULL"
+    }
 }
 
 impl Comparison<'_> {
@@ -125,7 +137,9 @@ impl Comparison<'_> {
         expected: Option<&Compared>,
     ) -> Difference {
         let source = item.part.source;
-        let fields = differing_fields(found, expected);
+        let mut fields = differing_fields(found, expected);
+        // A column such as `updated_at` only follows the one that matters.
+        fields.order_by_key(|field| self.is_masked(source, field));
         let subject = match item.part.kind {
             Kind::Answer(request) => format!("the answer of request #{request}"),
             _ => self.subject(item, source),
@@ -189,7 +203,9 @@ impl Comparison<'_> {
             _ => {
                 let rows = described(&plural(count, "new row"));
                 let text = format!("{source} has {rows} instead of {expected}");
-                (text, Contrast::new(source.to_owned(), "has", &rows, &expected.to_string()))
+                let serial =
+                    if expected == 0 { "no such row".to_owned() } else { expected.to_string() };
+                (text, Contrast::new(source.to_owned(), "has", &rows, &serial))
             }
         };
         Difference {

@@ -188,8 +188,8 @@ impl Comparison<'_> {
         self.masks.contains_key(&format!("{source}.{field}"))
     }
 
-    /// Lists the columns of which nothing is compared, although a request has replaced the value
-    /// that another one gave them. Only there can a mask hide a lost update.
+    /// Lists the columns and keys of which nothing is compared, although a request has replaced the
+    /// value that another one gave them. Only there can a mask hide a lost update.
     pub(in super::super) fn overwritten_masks(&self, outcome: &Outcome) -> Vec<String> {
         let mut names = Vec::new();
         for ((table, _), row) in &outcome.rows {
@@ -202,6 +202,16 @@ impl Comparison<'_> {
                 if is_hidden && 1 < writers.len() {
                     names.push(name);
                 }
+            }
+        }
+
+        for write in outcome.entries.values().flatten().map(|entry| &entry.write) {
+            let mut fields = write.values.keys().map(|field| format!("{}.{field}", write.name));
+            if fields.any(|field| self.masks.get(&field) == Some(&Mask::Whole))
+                && outcome.overwrites_unseen_value(write.signal.at)
+                && !outcome.follows_database_read(write.signal.at)
+            {
+                names.push(write.name.to_owned());
             }
         }
         names

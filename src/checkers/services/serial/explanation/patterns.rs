@@ -3,12 +3,13 @@
 //! A pattern is inferred from the accesses of one run, so its repair is only the usual one.
 
 use super::{
-    Access, Scene, Target,
+    Access, Insertion, Scene, Target,
     crossings::{Crossing, misses},
     steps::{Version, root_of},
 };
 use crate::{
     base::fields::Scalar,
+    blueprint::events::EventKind,
     checkers::serial::outcome::{Outcome, Role},
     vocabulary::accesses::AccessKind,
 };
@@ -35,6 +36,8 @@ pub(crate) enum Pattern {
     Deadlock,
     /// The database has noticed a race, and the actor does not try again.
     SerializationFailure,
+    /// An actor gives up on a busy lock, and answers as if it had done its work.
+    SkippedAtLock,
     /// A crash falls between two commits.
     HalfDone,
     /// A crash falls between an effect and its record, so the next attempt has it again.
@@ -60,8 +63,9 @@ impl Pattern {
             Self::EffectBeforeCommit => "effect before its commit",
             Self::EffectTwice => "effect done twice",
             Self::Deadlock => "deadlock",
-            Self::HalfDone => "half-done request",
             Self::SerializationFailure => "serialization failure",
+            Self::SkippedAtLock => "work skipped at a busy lock",
+            Self::HalfDone => "half-done request",
             Self::RepeatedAfterCrash => "effect repeated after a crash",
         }
     }
@@ -79,9 +83,7 @@ impl Pattern {
             (Self::LostUpdate, ..) => LOCK.to_owned(),
             (Self::StaleSave, ..) => format!("write only the columns that change, or {LOCK}"),
             (Self::StaleCheck, ..) => format!("{LOCK}, or put the check into the UPDATE's WHERE"),
-            (Self::CheckBeforeInsert, ..) => {
-                "add a unique constraint, and insert with ON CONFLICT".to_owned()
-            }
+            (Self::CheckBeforeInsert, ..) => insertion_repair(target.insertion).to_owned(),
             (Self::WriteSkew, ..) => "lock the rows that the check reads, or their parent, with \
                                       FOR UPDATE; or use SERIALIZABLE and retry"
                 .to_owned(),
@@ -94,12 +96,28 @@ impl Pattern {
                 .to_owned(),
             (Self::Deadlock, ..) => "lock the rows in the same order everywhere".to_owned(),
             (Self::SerializationFailure, ..) => "run the whole transaction again".to_owned(),
+            (Self::SkippedAtLock, ..) => {
+                "wait for the lock, or answer that it was busy, as with 409".to_owned()
+            }
             (Self::RepeatedAfterCrash, ..) => {
                 "pass an idempotency key that is the same in each attempt".to_owned()
             }
             (Self::HalfDone, ..) => {
                 "write in one transaction, and let a job that is retried do the rest".to_owned()
             }
+        }
+    }
+}
+
+const fn insertion_repair(insertion: Option<Insertion>) -> &'static str {
+    match insertion {
+        None | Some(Insertion::Duplicate) => "add a unique constraint, and insert with ON CONFLICT",
+        Some(Insertion::Conflict) => {
+            "handle the conflict with the unique constraint: insert with ON CONFLICT DO UPDATE, or \
+             go on with the other actor's row"
+        }
+        Some(Insertion::SameValue) => {
+            "lock a parent row with FOR UPDATE before the read, or take the value from a sequence"
         }
     }
 }
@@ -140,11 +158,35 @@ impl<'a> Scene<'a> {
         let is_of_job =
             self.answered.iter().any(|it| self.outcome.executions[*it].role == Role::Job);
         let early_job = self.early_job().filter(|_| is_of_one_request || is_of_job);
-        match (early_job, crossing) {
+        let diagnosis = match (early_job, crossing) {
             (Some(diagnosis), _) => diagnosis,
             (None, Some(crossing)) => self.classify(crossing),
             (None, None) => self.unranked(),
+        };
+        // A busy lock may be harmless beside another race.
+        match diagnosis.pattern {
+            Some(_) => diagnosis,
+            None => self.skipped_work().unwrap_or(diagnosis),
         }
+    }
+
+    /// Finds an actor that has missed a lock, and has then succeeded without a write.
+    fn skipped_work(&self) -> Option<Diagnosis<'a>> {
+        let accesses = &self.outcome.accesses;
+        let missed = accesses.iter().rfind(|it| it.is_lock_attempt() && it.has_missed_lock())?;
+        let answer = self.outcome.execution_of(missed).answer()?;
+        let mut own = self.outcome.accesses_of(missed.execution);
+        if answer.kind != EventKind::Succeeded || own.any(Access::has_committed_write) {
+            return None;
+        }
+
+        let rivals = accesses.iter().filter(|it| it.execution != missed.execution);
+        let mut attempts =
+            rivals.clone().filter(|it| it.is_lock_attempt() && !it.has_missed_lock());
+        let mut told = vec![missed];
+        told.extend(attempts.rfind(|it| it.started_at <= missed.signal.at));
+        told.extend(rivals.filter(|it| self.concerns(it) && it.has_written()).take(1));
+        Some(Diagnosis::new(Some(Pattern::SkippedAtLock), told))
     }
 
     fn racers(&self) -> impl Iterator<Item = usize> {
@@ -286,7 +328,36 @@ impl<'a> Scene<'a> {
             target.column = self.columns.first().filter(|it| root_of(it) == it.as_str()).cloned();
             target.increment = overwrite.and_then(|write| self.increment(read, write));
         }
+        if pattern == Some(Pattern::CheckBeforeInsert) {
+            target.insertion = Some(self.insertion(crossing));
+        }
         Diagnosis { pattern, accesses, target }
+    }
+
+    fn insertion(&self, crossing: Crossing<'a>) -> Insertion {
+        let Crossing { read, rival, act } = crossing;
+        let inserts_serially = |access: &Access| {
+            let request = self.outcome.execution_of(access).request;
+            let mut rows = self.reference.into_iter().flat_map(|reference| &reference.rows);
+            rows.any(|((table, _), row)| {
+                rival.uses(table) && row.first.is_none() && row.writes[0].request == request
+            })
+        };
+        let is_of_one_request =
+            self.outcome.execution_of(read).request == self.outcome.execution_of(rival).request;
+        // An insert with ON CONFLICT DO NOTHING has no error.
+        let is_stopped = |insert: &Access| {
+            insert.sqlstate() == Some(UNIQUE_VIOLATION)
+                || insert.is(AccessKind::Write) && insert.rows() == Some(0)
+        };
+
+        if !is_of_one_request && inserts_serially(read) && inserts_serially(rival) {
+            Insertion::SameValue
+        } else if self.failed.or(act).is_some_and(is_stopped) {
+            Insertion::Conflict
+        } else {
+            Insertion::Duplicate
+        }
     }
 
     /// `overwrite` is the reader's write to the rival's store, and `is_mutual` tells whether the rival

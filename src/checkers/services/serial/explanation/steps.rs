@@ -11,7 +11,7 @@ use crate::{
     checkers::{
         prelude::*,
         serial::{
-            comparison::clipped,
+            comparison::{absence, clipped},
             outcome::{Effect, Execution, Values, WrittenRow},
         },
     },
@@ -278,11 +278,23 @@ impl<'a> Scene<'a> {
         let mut shown: Vec<(&str, String)> = Vec::new();
         for column in columns {
             if shown.iter().all(|(known, _)| *known != column) {
-                shown.push((column, values.get(column).cloned().unwrap_or("NULL".to_owned())));
+                let value = values.get(column).map_or(absence(values, column), String::as_str);
+                shown.push((column, value.to_owned()));
             }
         }
         let object = if shown.is_empty() { "a row".to_owned() } else { listed(shown.into_iter()) };
-        (verb, self.in_table(table, &object))
+        let key = self.distinguishing_key(version).unwrap_or_default();
+        (verb, self.in_table(table, &format!("{object}{key}")))
+    }
+
+    /// Returns a text such as ` (id 2)` for an update, if the run has written several rows of its table.
+    fn distinguishing_key(&self, version: Version<'_>) -> Option<String> {
+        let values = version.after().filter(|_| !version.is_insertion())?;
+        let rows = self.outcome.rows.keys().filter(|(table, _)| *table == version.table);
+        let columns = self.comparison.key_columns(version.table);
+        let key =
+            listed(columns.iter().filter_map(|it| Some((it, values.get(it.as_str())?.clone()))));
+        (1 < rows.count() && !key.is_empty()).then(|| format!(" ({key})"))
     }
 
     /// Tells the effects after the first `told`, whose accesses are steps already. Events of `Emit`,
@@ -334,6 +346,12 @@ fn result_of(access: &Access) -> String {
     let Some(ended) = &access.ended else { return " → no answer".to_owned() };
     match ended.text.map(Symbol::as_str).filter(|text| !text.is_empty()) {
         Some(text) => format!(" → {}", text.lines().next().unwrap_or_default()),
+        None if access.is_lock_attempt()
+            && access.has_missed_lock()
+            && access.is(AccessKind::Read) =>
+        {
+            " → busy".to_owned()
+        }
         None if access.is(AccessKind::Write) && access.began.item.is_none() => {
             ended.rows.map(|count| format!(" → {}", plural(count, "row"))).unwrap_or_default()
         }

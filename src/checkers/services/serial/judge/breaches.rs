@@ -54,7 +54,12 @@ fn abridged(mut clauses: Vec<String>, count_max: usize) -> Vec<String> {
 }
 
 impl Judge<'_, '_> {
-    pub(super) fn error_breach(&self, execution: &Execution, cause: &str) -> Breach {
+    pub(super) fn error_breach(
+        &self,
+        execution: &Execution,
+        cause: &str,
+        reference: &Outcome,
+    ) -> Breach {
         let predicate = execution.answer().map_or("never ends".to_owned(), Answer::to_string);
         let details = execution.exception().map(|text| format!(": {text}")).unwrap_or_default();
         let sentence =
@@ -62,7 +67,7 @@ impl Judge<'_, '_> {
         let mut subjects = vec![format!("{}: {cause}", execution.handler)];
         subjects.extend(execution.exception().map(str::to_owned));
 
-        let symptom = Symptom::Error { sentence: sentence.clone(), execution };
+        let symptom = Symptom::Error { sentence: sentence.clone(), execution, reference };
         Breach {
             property: NO_NEW_ERRORS,
             damage: Damage::Error,

@@ -23,15 +23,29 @@ const REPEATED_PATH: &str = "repeated_path";
 const DROPPED_ERROR: &str = "dropped_error";
 const REPEATED_CALL: &str = "repeated_call";
 
-/// The committed writes of tables by their shape, with one for each actor or job that has any.
-type Writes<'o> = BTreeMap<u64, Vec<&'o Access>>;
+/// The committed writes of tables, by their shape.
+type Writes<'o> = BTreeMap<u64, Writers<'o>>;
 
-fn count_of(writes: &Writes<'_>, shape: u64) -> usize {
-    writes.get(&shape).map_or(0, Vec::len)
+/// Those that have committed a write of one shape.
+#[derive(Default)]
+struct Writers<'o> {
+    /// One for each request and handler, so the attempts of a job count once.
+    writes: Vec<&'o Access>,
+    /// Their indexes. One request may send several jobs of one handler.
+    executions: BTreeSet<usize>,
+}
+
+impl Writers<'_> {
+    fn outnumber(&self, serial: Option<&Self>) -> bool {
+        serial.is_none_or(|serial| {
+            serial.writes.len() < self.writes.len()
+                && serial.executions.len() < self.executions.len()
+        })
+    }
 }
 
 fn covers(serial: &Writes<'_>, own: &Writes<'_>) -> bool {
-    own.iter().all(|(shape, writes)| writes.len() <= count_of(serial, *shape))
+    !own.iter().any(|(shape, writers)| writers.outnumber(serial.get(shape)))
 }
 
 fn calls_of(outcome: &Outcome, name: &str) -> usize {
@@ -67,8 +81,13 @@ impl Judge<'_, '_> {
 
     /// Returns the table that an access has changed, unless its rows are not compared.
     fn changed_table(&self, outcome: &Outcome, access: &Access) -> Option<&'static str> {
-        let mut stores = access.began.stores.iter().map(|store| store.as_str());
-        let table = stores.find(|store| outcome.rows.keys().any(|(table, _)| table == store))?;
+        // Only the rows show that a rollback to a savepoint has undone a write.
+        let request = outcome.execution_of(access).request;
+        let has_written = |store: &&str| {
+            let rows = outcome.rows.iter().filter(|((table, _), _)| table == store);
+            rows.flat_map(|(_, row)| &row.writes).any(|write| write.request == request)
+        };
+        let table = access.began.stores.iter().map(|store| store.as_str()).find(has_written)?;
         (access.has_committed_write() && !self.comparison.is_ignored(table)).then_some(table)
     }
 
@@ -76,15 +95,15 @@ impl Judge<'_, '_> {
         let mut writes = Writes::new();
         for access in outcome.accesses.iter().filter(|it| self.changed_table(outcome, it).is_some())
         {
-            // The attempts of a job count once.
             let own = outcome.execution_of(access);
             let is_same_work = |other: &&Access| {
                 let other = outcome.execution_of(other);
                 (other.handler, other.request) == (own.handler, own.request)
             };
             let known = writes.entry(access.began.shape).or_default();
-            if !known.iter().any(is_same_work) {
-                known.push(access);
+            known.executions.insert(access.execution);
+            if !known.writes.iter().any(is_same_work) {
+                known.writes.push(access);
             }
         }
         writes
@@ -97,7 +116,9 @@ impl Judge<'_, '_> {
 
     fn repeated_path(&mut self) -> Result<Option<Breach>, String> {
         let mut own = self.writes(self.outcome);
-        own.retain(|_, writes| !writes.iter().any(|it| self.is_allowed(&self.path_entry(it))));
+        own.retain(|_, writers| {
+            !writers.writes.iter().any(|it| self.is_allowed(&self.path_entry(it)))
+        });
         let first = self.first_reference()?;
         // An actor that was turned away may have undone its writes.
         if !self.excused.is_empty() || covers(&self.writes(&first), &own) {
@@ -112,8 +133,8 @@ impl Judge<'_, '_> {
             return Ok(None);
         }
 
-        own.retain(|shape, writes| serial.iter().any(|it| count_of(it, *shape) < writes.len()));
-        let mut writes: Vec<&Access> = own.into_values().flatten().collect();
+        own.retain(|shape, writers| serial.iter().any(|it| writers.outnumber(it.get(shape))));
+        let mut writes: Vec<&Access> = own.into_values().flat_map(|it| it.writes).collect();
         writes.order_by_key(|write| write.signal.at);
         let mut actors: Vec<String> = Vec::new();
         for name in writes.iter().map(|write| self.outcome.execution_of(write).name()) {

@@ -178,14 +178,26 @@ impl Outcome {
         self.accesses.iter().filter(move |access| self.execution_of(access).request == request)
     }
 
+    fn key_write_at(&self, at: Time) -> Option<&Access> {
+        let mut writes = self.accesses.iter().filter(|it| it.has_written());
+        writes.find(|it| it.began.item.is_some() && it.started_at <= at && at <= it.signal.at)
+    }
+
+    /// Returns whether another execution has written the key that was written at this time, since
+    /// its writer last read it.
+    pub(crate) fn overwrites_unseen_value(&self, written_at: Time) -> bool {
+        let Some(write) = self.key_write_at(written_at) else { return false };
+        let earlier = self.accesses.iter().filter(|it| it.signal.at <= write.started_at);
+        let mut of_key = earlier.filter(|it| it.began.item == write.began.item).rev();
+        let is_own = |access: &Access| access.execution == write.execution;
+        let has_rival = of_key.clone().take_while(|it| !is_own(it)).any(Access::has_written);
+        has_rival && of_key.find(|it| is_own(it)).is_some_and(Access::is_lookup)
+    }
+
     /// Returns whether the key that was written at this time had been looked up by its writer, which
     /// then read a table. That is how a cache is filled.
-    pub(super) fn follows_database_read(&self, written_at: Time) -> bool {
-        let is_open = |it: &&Access| it.started_at <= written_at && written_at <= it.signal.at;
-        let mut writes = self.accesses.iter().filter(|it| it.has_written());
-        let Some(write) = writes.find(|it| it.began.item.is_some() && is_open(it)) else {
-            return false;
-        };
+    pub(crate) fn follows_database_read(&self, written_at: Time) -> bool {
+        let Some(write) = self.key_write_at(written_at) else { return false };
         let reads = self.accesses_of(write.execution).filter(|it| it.is(AccessKind::Read));
         reads
             .take_while(|it| it.started_at <= write.started_at)

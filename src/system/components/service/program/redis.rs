@@ -127,6 +127,8 @@ impl Service {
         let data = Some(effect.required("data")?);
         let reads = selections(effect, "reads")?;
         let writes = selections(effect, "writes")?;
+        // An earlier SDK does not say.
+        let may_claim = effect.optional("claims")? != Some(false);
         if let Some(timeout) = effect.optional("timeout")? {
             director::limit_holds(Duration::from_nanos(timeout), ctx);
         }
@@ -148,7 +150,7 @@ impl Service {
             // The program's own ids count up from 0.
             let slot = slot_of(!call);
             let action = Action { reads, writes, ..action };
-            access_log::begin_action(task, slot, || action.clone(), ctx);
+            access_log::begin_commands(task, slot, &action, may_claim, ctx);
             ctx.note(|| Work::Began { task, slot, call, action });
             sender.action = Some((slot, text.clone()));
         }
