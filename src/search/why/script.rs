@@ -376,7 +376,7 @@ pub(super) fn describe_decision(
 ) -> String {
     match part {
         ScriptSection::Messages => describe_delivery(protocol, &script.messages[index]),
-        ScriptSection::Forces => describe_force(&script.forces[index]),
+        ScriptSection::Forces => describe_sync(&script.forces[index]),
         ScriptSection::Syncs => describe_sync(&script.syncs[index]),
         ScriptSection::Timers => describe_timer(&script.timers[index]),
         ScriptSection::Choices => describe_choice(protocol, &script.choices[index]),
@@ -388,10 +388,7 @@ fn describe_choice(protocol: &str, ChoiceLine { node, label, topic, .. }: &Choic
     format!("the random choice `{label}` of {node}{}", describe_topic(protocol, *topic))
 }
 
-fn describe_force(ScriptedDuration { node, label, takes, .. }: &ScriptedDuration) -> String {
-    format!("the {takes} sync of {label} on {node}")
-}
-
+/// Describes the sync of a log record or of a file.
 fn describe_sync(ScriptedDuration { node, label, takes, .. }: &ScriptedDuration) -> String {
     format!("the {takes} sync of {label} on {node}")
 }
