@@ -7,7 +7,10 @@
 //! Entries are identified by their index in the trace.
 
 use crate::{
-    causality::{prelude::*, protocol::subjects::requests_of},
+    causality::{
+        prelude::*,
+        protocol::subjects::{Subject, of_payload},
+    },
     engine::events::operations::{HistoryEntry, OpOutcome},
 };
 
@@ -33,13 +36,18 @@ pub(crate) fn causes(run: &Run, index: usize) -> impl Iterator<Item = usize> {
 
     let mut own = Vec::new();
     chain.take_while(move |index| {
-        let fields = run.details().fields(run.entries[*index].event);
-        let requests = fields.map(requests_of).unwrap_or_default();
+        let requests = requests_at(run, *index);
         if own.is_empty() {
             own.clone_from(&requests);
         }
         requests.is_empty() || requests.iter().any(|it| own.contains(it))
     })
+}
+
+/// Returns the requests that the message, record or timer of an entry names.
+pub(crate) fn requests_at(run: &Run, index: usize) -> Vec<Subject> {
+    let fields = run.details().fields(run.entries[index].event);
+    fields.into_iter().flat_map(of_payload).filter(|subject| subject.is_request()).collect()
 }
 
 /// Returns the entry that sent the message that is delivered or lost at `index`.

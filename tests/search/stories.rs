@@ -169,6 +169,17 @@ impl<'a> Mark<'a> {
         })
     }
 
+    /// Returns when the last message arrived that its sender sent to its receiver at its time.
+    fn arrival(&self, run: &Run) -> Option<Time> {
+        let name = |end| run.catalog.endpoint(end);
+        let receipt = run.entries.iter().rfind(|entry| {
+            entry.kind == TraceKind::Deliver
+                && run.entries.get(entry.cause.0 as usize - 1).is_some_and(|it| it.at == self.at)
+                && [name(entry.peer), name(entry.who)] == [self.from, self.to]
+        });
+        receipt.map(|entry| entry.at)
+    }
+
     /// Returns whether it is an earlier step that reaches the node of `other`, or happens there.
     fn may_cause(&self, other: &Self) -> bool {
         let is_other_step = !self.step.is_empty() && self.step != other.step;
@@ -195,6 +206,16 @@ fn out_of_order(run: &Run, table: &str) -> Vec<String> {
         let is_recovery = ["restarted", "resumed"].contains(&mark.label);
         if let Some(cause) = later.find(|it| !is_recovery && it.may_cause(mark)) {
             problems.push(format!("`{}` is above `{}`", mark.label, cause.label));
+        }
+        let arrival = mark.step.is_empty().then(|| mark.arrival(run)).flatten();
+        let is_effect =
+            |it: &&Mark<'_>| it.from == mark.to && arrival.is_some_and(|at| at <= it.at);
+        if let Some(effect) = marks[..index].iter().filter(|it| it.to.is_empty()).find(is_effect) {
+            problems.push(format!("`{}` is above the message `{}`", effect.label, mark.label));
+        }
+        let mut later = marks[index + 1..].iter().filter(|_| mark.label.starts_with("crashed"));
+        if let Some(sent) = later.find(|it| it.from == mark.from && it.at < mark.at) {
+            problems.push(format!("`{}` is below the crash of its sender", sent.label));
         }
     }
     problems

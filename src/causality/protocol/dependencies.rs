@@ -103,12 +103,28 @@ impl<'a> ProtocolGraph<'a> {
             .any(|it| (it.kind, it.cause) == (receipt.kind, send.event) && it.event < receipt.event)
     }
 
-    /// Returns a message, and the earlier ones of its type and request from other senders.
+    /// Returns the turn in which the receiver of a message had asked its sender, if it is an answer.
+    fn round_of(&self, receipt: &TraceEntry) -> Option<EventId> {
+        let question = self.turns.input(self.turns.send(receipt)?.event)?;
+        let round = self.turns.input(self.turns.send(question)?.event)?;
+        (round.who == receipt.who).then_some(round.event)
+    }
+
+    /// Returns a message, and the earlier ones of its type and request from other senders. Without a
+    /// request, as in an election, these are the equal answers of its round.
     pub(crate) fn quorum(&self, last: &'a TraceEntry) -> Vec<&'a TraceEntry> {
         let request = |entry: &TraceEntry| {
             self.turns.subjects(entry.event).iter().copied().find(|it| it.is_request())
         };
-        let Some(own) = request(last) else { return vec![last] };
+        let own = request(last);
+        let round = self.round_of(last);
+        if own.is_none() && round.is_none() {
+            return vec![last];
+        }
+        let is_part = |other: &TraceEntry| match own {
+            Some(_) => request(other) == own,
+            None => other.text == last.text && self.round_of(other) == round,
+        };
 
         let earlier =
             &self.run.entries[..self.run.entries.partition_point(|it| it.event <= last.event)];
@@ -116,7 +132,7 @@ impl<'a> ProtocolGraph<'a> {
         let mut senders = Set::new();
         local
             .take_while(|entry| entry.kind != TraceKind::Boot)
-            .filter(|it| (it.kind, it.label) == (last.kind, last.label) && request(it) == Some(own))
+            .filter(|it| (it.kind, it.label) == (last.kind, last.label) && is_part(it))
             .filter(|receipt| senders.insert(receipt.peer))
             .collect()
     }

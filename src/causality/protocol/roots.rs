@@ -13,7 +13,7 @@ use crate::{
     base::fields::Scalar,
     causality::{faults::node_at, prelude::*},
     checkers::rules::Events as _,
-    engine::observe::work::Work,
+    engine::{events::facts::Fact, observe::work::Work},
 };
 use std::collections::BTreeMap;
 
@@ -38,6 +38,8 @@ impl ProtocolGraph<'_> {
         edges.extend(self.repeated_messages());
         if self.is_waiting && (self.horizon == Time::MAX || self.cited.len() == 1) {
             edges.extend(self.last_messages());
+            edges.extend(self.next_reader());
+            edges.extend(self.late_deletions());
         }
         edges
     }
@@ -154,5 +156,38 @@ impl ProtocolGraph<'_> {
             })
             .filter(move |receipt| links.insert((receipt.peer, receipt.who, &receipt.text)))
             .map(|receipt| EdgeKind::WaitsFor.to(Vertex::Message(receipt.event)))
+    }
+
+    /// If the work stopped at a node that had restarted, returns the next message that it got from
+    /// a node without a part in that work. That node may ask for a position from before the restart.
+    fn next_reader(&self) -> Option<Edge> {
+        let first = self.own_entries().next()?;
+        let last = self.own_entries().rfind(|entry| entry.kind == TraceKind::Force)?;
+        let (_, crash) = self.faults.crash_before(NodeId(last.who.0), last.event)?;
+        if crash.until < first.at {
+            return None;
+        }
+
+        let involved: Set<_> = self.own_entries().map(|entry| entry.who).collect();
+        let receipt = self.turns.between(last.at, self.horizon).iter().find(|it| {
+            (it.kind, it.who) == (TraceKind::Deliver, last.who)
+                && node_at(self.run, it.peer).is_some()
+                && !involved.contains(&it.peer)
+        })?;
+        Some(EdgeKind::WaitsFor.to(Vertex::Message(receipt.event)))
+    }
+
+    /// Returns the deletions of a subject's key at the nodes that took it in a batch. Unlike a write,
+    /// a deletion has no value that would link it to the subject.
+    fn late_deletions(&self) -> Vec<Edge> {
+        let mut own = self.own_statements();
+        let Some(change) = own.find(|it| matches!(it.fact, Fact::Lacks { .. })) else {
+            return Vec::new();
+        };
+        let mut nodes: Set<NodeId> = self.own_statements().map(|it| it.node).collect();
+        let later = self.turns.statements.iter().filter(|it| change.signal < it.signal);
+        let copies = later.filter(|it| it.is_progress && it.fact == change.fact);
+        let first = copies.filter(|it| it.at <= self.horizon && nodes.insert(it.node));
+        first.map(|copy| EdgeKind::SameSubject.to(Vertex::Fact(copy.signal))).collect()
     }
 }

@@ -40,7 +40,7 @@ impl Subject {
         matches!(self, Self::Key(_))
     }
 
-    pub(super) const fn is_request(self) -> bool {
+    pub(in crate::causality) const fn is_request(self) -> bool {
         matches!(self, Self::Request(_))
     }
 
@@ -110,7 +110,7 @@ pub(super) fn of_call(call: &HistoryEntry) -> Vec<Subject> {
 }
 
 /// Returns the subjects of a message, a record or a timer, without its keys.
-pub(super) fn of_payload(fields: &PayloadFields) -> Vec<Subject> {
+pub(in crate::causality) fn of_payload(fields: &PayloadFields) -> Vec<Subject> {
     let mut subjects = Vec::new();
     let mut request_field = None;
     let mut key = None;
@@ -134,10 +134,6 @@ pub(super) fn of_payload(fields: &PayloadFields) -> Vec<Subject> {
         }
     }
     subjects
-}
-
-pub(crate) fn requests_of(fields: &PayloadFields) -> Vec<Subject> {
-    of_payload(fields).into_iter().filter(|subject| subject.is_request()).collect()
 }
 
 /// Returns the key of a row that a fact stores, deletes or commits.

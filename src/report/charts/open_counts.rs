@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     engine::events::facts::{Fact, SagaOutcome},
-    report::prelude::*,
+    report::{prelude::*, text::plural},
     trackers::{self, logs::LogTracker, sagas::SagaTimeline},
 };
 use std::fmt::Write as _;
@@ -102,8 +102,8 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
     } else {
         String::new()
     };
-    let title =
-        format!("A crash would lose up to {} changes{replica_note} (n = {logged})", peak(&risk));
+    let changes = plural(peak(&risk), "change");
+    let title = format!("A crash would lose up to {changes}{replica_note} (n = {logged})");
     let description = "The number of logged changes that are not synced, and of those that a \
                        replica has not applied.";
     let mut curves = vec![area_curve("logged, not synced", DANGER, run, &risk)];

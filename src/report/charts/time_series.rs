@@ -73,9 +73,7 @@ impl Curve {
     }
 
     fn draw(&self, chart: &frame::PlotArea<'_, '_>) {
-        // `plotters` would draw every point beyond the axis on its right edge.
-        let shown = self.path.partition_point(|point| point.0 <= chart.x_range().end);
-        let path = frame::downsample(chart, &self.path[..self.path.len().min(shown + 1)]);
+        let path = frame::downsample(chart, &cut_at(&self.path, chart.x_range().end));
         if let (Fill::Area, Some(first), Some(last)) = (self.fill, path.first(), path.last()) {
             let baseline = [(last.0, 0.0), (first.0, 0.0)];
             let area: Vec<_> = path.iter().copied().chain(baseline).collect();
@@ -85,6 +83,17 @@ impl Curve {
         let path = PathElement::new(path, self.colour.stroke_width(self.width));
         chart.plotting_area().draw(&path).expect(frame::INFALLIBLE);
     }
+}
+
+/// Ends a path at the end of the axis. `plotters` would move a later point to the right edge, at the
+/// height that the curve reaches only then.
+fn cut_at(path: &[(f64, f64)], end: f64) -> Vec<(f64, f64)> {
+    let (shown, later) = path.split_at(path.partition_point(|point| point.0 <= end));
+    let mut cut = shown.to_vec();
+    if let (Some(&(x, y)), Some(&(next_x, next_y))) = (shown.last(), later.first()) {
+        cut.push((end, y + (next_y - y) * (end - x) / (next_x - x)));
+    }
+    cut
 }
 
 /// Renders the panels and the fault bands as SVG.
@@ -109,15 +118,17 @@ pub(super) fn draw(run: &Run, title: &str, description: &str, panels: &[Panel<'_
 
 impl Panel<'_> {
     fn draw(&self, run: &Run, area: &Canvas<'_>, x_title: &str) {
-        let values = || self.curves.iter().flat_map(|curve| &curve.path).map(|point| point.1);
-        let min = values().fold(0.0, f64::min);
-        let mut max = values().fold(0.0, f64::max);
+        let x_range = frame::time_range(run);
+        let shown = self.curves.iter().flat_map(|curve| cut_at(&curve.path, x_range.end));
+        let values: Vec<f64> = shown.map(|point| point.1).collect();
+        let min = values.iter().copied().fold(0.0, f64::min);
+        let mut max = values.iter().copied().fold(0.0, f64::max);
         if self.tick_labels == TickLabels::Integers || max - min < 1e-9 {
             max = max.max(1.0);
         }
         let padding = (max - min) * 0.2;
         let y_range = frame::range(if min < 0.0 { min - padding } else { 0.0 }, max + padding);
-        let mut chart = frame::plot_area(area, 0, 64, frame::time_range(run), y_range);
+        let mut chart = frame::plot_area(area, 0, 64, x_range, y_range);
         frame::draw_fault_bands(&mut chart, run, &RunSpans::of(run));
         let label = |value: &f64| match self.tick_labels {
             TickLabels::Integers if value.fract() != 0.0 => String::new(),
@@ -166,6 +177,11 @@ mod tests {
         let path = step_path([(0.0, 0.0), (1.0, 3.0), (4.0, 1.0)], 9.0);
         assert_eq!(path, [(0.0, 0.0), (1.0, 0.0), (1.0, 3.0), (4.0, 3.0), (4.0, 1.0), (9.0, 1.0)]);
         assert_eq!(step_path([], 9.0), []);
+    }
+
+    #[test]
+    fn a_path_keeps_its_slope_where_the_axis_ends() {
+        assert_eq!(cut_at(&[(1.0, 0.0), (5.0, 400.0)], 2.0), [(1.0, 0.0), (2.0, 100.0)]);
     }
 
     #[test]

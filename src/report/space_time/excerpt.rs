@@ -15,7 +15,7 @@ use super::{
 use crate::{
     causality::{
         faults::{FaultKind, Faults},
-        trace::{arrival_of, causes, index_of, send_of},
+        trace::{arrival_of, causes, index_of, requests_at, send_of},
     },
     engine::network::Endpoint,
     report::{event_format::is_global, prelude::*, story::Story},
@@ -104,8 +104,17 @@ impl Excerpt<'_> {
 
         // The steps nearest to the violation come first, in case the room does not suffice.
         let events = story.steps.iter().rev().flat_map(Step::events);
-        let events = events.chain(story.untold.iter().copied().take(UNTOLD_MAX));
-        let told: Vec<usize> = events.filter_map(|event| index_of(run, event)).collect();
+        let mut told: Vec<usize> = events.filter_map(|event| index_of(run, event)).collect();
+
+        // A shared sync or batch links the story to other requests, which explain nothing.
+        let own: Set<_> = told.iter().flat_map(|index| requests_at(run, *index)).collect();
+        let untold = story.untold.iter().filter_map(|event| index_of(run, *event));
+        let untold = untold.filter(|index| {
+            let requests = requests_at(run, *index);
+            requests.is_empty() || requests.iter().any(|it| own.contains(it))
+        });
+        told.extend(untold.take(UNTOLD_MAX));
+
         for &index in &told {
             self.offer(arrival_of(run, index).unwrap_or(index));
         }

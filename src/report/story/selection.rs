@@ -225,15 +225,19 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> 
     Selected { told: chosen.iter().map(|index| candidates[*index].clone()).collect(), untold }
 }
 
-/// Groups ordered steps into lines. A step joins an earlier line only across steps of other nodes.
+/// Groups ordered steps into lines. A step joins an earlier line only across steps of other nodes,
+/// which cannot have led to the message that it received.
 fn lines<'c>(run: &Run, steps: impl Iterator<Item = &'c Candidate>) -> Vec<Vec<&'c Candidate>> {
     let mut lines = Vec::<Vec<&Candidate>>::new();
     for candidate in steps {
         let actor = candidate.step.node.map(Into::into);
         let is_barrier = |other: &&Candidate| {
+            let lanes = other.step.marks[0].shape.lanes();
+            let mut later_inputs = candidate.step.inputs.iter().filter(|it| other.step.at <= it.at);
             other.step.is_lasting_fault()
                 || other.step.operation.is_some()
-                || actor.is_some_and(|actor| other.step.marks[0].shape.lanes().contains(&actor))
+                || actor.is_some_and(|actor| lanes.contains(&actor))
+                || later_inputs.any(|input| lanes.contains(&input.shape.lanes()[0]))
         };
         let is_alike = |line: &[&Candidate]| line.iter().all(|it| are_alike(run, it, candidate));
         match lines.iter_mut().rfind(|line| is_alike(line) || line.iter().any(is_barrier)) {

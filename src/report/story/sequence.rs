@@ -44,16 +44,17 @@ pub(in crate::report) struct Sequence<'a> {
 /// Marks with one label.
 struct Row<'a> {
     marks: Vec<&'a Mark>,
+    /// An input has the time of the row below it.
+    at: Time,
     /// Only a step's own row has one, and not those of its input and its ending.
     badge: Option<Badge>,
     step: &'a Step,
     colour: Colour,
 }
 
-impl Row<'_> {
-    /// An input is drawn directly above the step that it led to.
-    fn at(&self) -> Time {
-        self.marks[0].at.max(self.step.at)
+impl<'a> Row<'a> {
+    fn of(mark: &'a Mark, step: &'a Step, colour: Colour) -> Self {
+        Self { marks: vec![mark], at: mark.at.max(step.at), badge: None, step, colour }
     }
 
     /// Returns whether this ends an outage while a step's message is on its way to the node. Arrows are
@@ -65,11 +66,7 @@ impl Row<'_> {
             }
             _ => false,
         };
-        self.at() <= step.at + IN_FLIGHT_MAX && step.marks.iter().any(is_received)
-    }
-
-    fn is_input_of(&self, step: &Step) -> bool {
-        std::ptr::eq(self.step, step) && step.inputs.contains(self.marks[0])
+        self.at <= step.at + IN_FLIGHT_MAX && step.marks.iter().any(is_received)
     }
 }
 
@@ -143,38 +140,68 @@ impl<'a> Sequence<'a> {
 fn rows(story: &Story) -> Vec<Row<'_>> {
     let mut drawn: Vec<&Mark> = story.steps.iter().flat_map(|step| &step.marks).collect();
     let mut rows = Vec::<Row<'_>>::new();
-    let mut endings = Vec::<Row<'_>>::new();
+    // The rows that come after their step, such as a response or a restart.
+    let mut pending = Vec::<Row<'_>>::new();
 
     for (number, step) in (1..).zip(&story.steps) {
-        rows.extend(endings.extract_if(.., |it| it.at() <= step.at || it.ends_outage_during(step)));
+        rows.extend(pending.extract_if(.., |it| it.at <= step.at || it.ends_outage_during(step)));
 
+        let colour = story.colour_of(step);
+        let mut marks: Vec<&Mark> = step.marks.iter().collect();
         for input in &step.inputs {
             if drawn.iter().any(|mark| (mark.at, mark.shape) == (input.at, input.shape)) {
                 continue;
             }
             drawn.push(input);
-            match rows
-                .last_mut()
-                .filter(|it| it.is_input_of(step) && it.marks[0].label == input.label)
-            {
-                Some(row) => row.marks.push(input),
-                None => {
-                    rows.push(Row { marks: vec![input], badge: None, step, colour: Colour::Grey });
-                }
+            if input.at <= step.at {
+                insert_input(&mut rows, input, step);
+                continue;
             }
+            // Several nodes share the step, and this one got its message after the first had acted.
+            let receiver = &input.shape.lanes()[1..];
+            let own = marks.extract_if(1.., |it| it.shape.lanes() == receiver);
+            pending.push(Row::of(input, step, Colour::Grey));
+            pending.extend(own.map(|mark| Row::of(mark, step, colour)));
         }
 
-        let colour = story.colour_of(step);
         let badge = Some(Badge::of(number, step));
-        rows.push(Row { marks: step.marks.iter().collect(), badge, step, colour });
-        endings.extend(step.ending.iter().map(|it| Row {
-            marks: vec![it],
-            badge: None,
-            step,
-            colour,
-        }));
-        endings.order_by_key(Row::at);
+        rows.push(Row { marks, badge, ..Row::of(&step.marks[0], step, colour) });
+        pending.extend(step.ending.iter().map(|ending| Row::of(ending, step, colour)));
+        pending.order_by_key(|row| row.at);
     }
-    rows.extend(endings);
+    rows.extend(pending);
+
+    // Equal messages of one step share a row, and so do its equal later parts.
+    rows.dedup_by(|row, above| {
+        let is_equal = std::ptr::eq(row.step, above.step)
+            && (row.badge.is_none() && above.badge.is_none())
+            && row.marks[0].label == above.marks[0].label;
+        if is_equal {
+            above.marks.append(&mut row.marks);
+        }
+        is_equal
+    });
     rows
+}
+
+/// Adds a message above the step that it led to, above all else that its receiver did after its
+/// arrival, and above what happened to its sender after it had left, such as a crash.
+fn insert_input<'a>(rows: &mut Vec<Row<'a>>, input: &'a Mark, step: &'a Step) {
+    let [sender, receiver] = [0, 1].map(|end| input.shape.lanes()[end]);
+    let mut index = rows.len();
+    for (position, row) in rows.iter().enumerate().rev() {
+        let marks = row.marks.iter();
+        let own = marks.filter(|it| it.shape == Shape::Band || it.shape.lanes().contains(&sender));
+        let follows_arrival = row.badge.is_some()
+            && row.marks[0].shape.lanes().first() == Some(&receiver)
+            && input.event <= row.step.event;
+        match own.map(|mark| mark.at).min() {
+            _ if follows_arrival => index = position,
+            Some(at) if at <= input.at => break,
+            Some(_) => index = position,
+            None => {}
+        }
+    }
+    let at = rows.get(index).map_or(step.at, |row| row.at);
+    rows.insert(index, Row { at, ..Row::of(input, step, Colour::Grey) });
 }

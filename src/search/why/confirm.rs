@@ -223,7 +223,10 @@ impl Confirmer {
         }
 
         let exemptions = self.exemptions(experimenter, change)?;
-        let required = Requirements::of(&plan);
+        // The printed sweep expects no violation, so the original's expectation requires no seeds.
+        let expectation = ("expect".to_owned(), "Holds".to_owned());
+        let swept = failing.plan_with(&[&change.sets[..], &[expectation]].concat())?;
+        let required = Requirements::of(&swept);
         let mut fix =
             compare(&totals, &self.unchanged, &required, &failing.target.property, exemptions);
         let mut remarks = Vec::new();

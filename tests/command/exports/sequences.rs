@@ -90,7 +90,7 @@ fn each_step_appears_once_in_the_diagram_and_has_one_colour_in_all_pictures() {
         for layout in ["wide", "narrow"] {
             let first = with_class(document.root(), layout)[0];
             assert_eq!(badges(first), listed, "{scenario}");
-            assert_eq!(with_class(first, "result").len(), 1, "{scenario}");
+            assert!(with_class(first, "result").is_empty(), "the page states the violation");
         }
         assert!(badges(document.root()).iter().all(|it| listed.contains(it)), "{scenario}");
         assert!(!markup.contains("NaN"), "{scenario}");
@@ -100,18 +100,18 @@ fn each_step_appears_once_in_the_diagram_and_has_one_colour_in_all_pictures() {
 #[test]
 #[ignore = "slow"]
 fn a_view_of_the_state_follows_only_where_it_says_more() {
-    for (scenario, view) in [
-        ("two_phase_commit/first_failure", None),
-        ("system/dual_write", None),
-        ("system/lost_deposit", Some("<title>Waterfall")),
-        ("wal/first_failure", Some("synced at p")),
-        ("raft/figure_8", Some("<title>The log of each node")),
-        ("locking/a_paused_holder_writes_late", Some("holds the lease")),
+    for (scenario, views) in [
+        ("two_phase_commit/first_failure", &[][..]),
+        ("system/dual_write", &[]),
+        ("system/lost_deposit", &["<title>Waterfall"]),
+        ("wal/first_failure", &["<title>The crash of p", "synced at p"]),
+        ("raft/figure_8", &["<title>The log of each node"]),
+        ("locking/a_paused_holder_writes_late", &["holds the lease"]),
     ] {
         let markup = pictures(&report(scenario));
         let wide = between(&markup, "class=\"waterfall wide\"", "</svg>");
-        assert_eq!(wide.len(), 1 + usize::from(view.is_some()), "{scenario}");
-        assert!(view.is_none_or(|text| wide[1].contains(text)), "{scenario}");
+        assert_eq!(wide.len(), 1 + views.len(), "{scenario}");
+        assert!(wide[1..].iter().zip(views).all(|(it, text)| it.contains(text)), "{scenario}");
     }
 }
 

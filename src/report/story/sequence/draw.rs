@@ -65,7 +65,7 @@ impl Sequence<'_> {
         for (index, row) in self.rows.iter().enumerate() {
             let mut partitions = self.partitions.iter().filter(|it| it.rows.contains(&index));
             canvas.wall = partitions.find_map(|partition| canvas.wall_of(partition));
-            let is_early = self.rows.get(index + 1).is_some_and(|next| next.at() < row.at());
+            let is_early = self.rows.get(index + 1).is_some_and(|next| next.at < row.at);
             canvas.row(row, has_times && (row.badge.is_some() || !is_early));
             bottoms.push(canvas.y);
         }
@@ -203,7 +203,7 @@ impl Canvas<'_> {
         }
         let is_timed = row.badge.is_some() || row.step.ending.as_ref() == Some(first);
         if has_time && is_timed {
-            let time = row.at().as_seconds_text(3).to_string();
+            let time = row.at.as_seconds_text(3).to_string();
             self.svg.text("footnote before", point(self.left - GAP, middle + 4.0), &time);
         }
         self.svg.end_group();

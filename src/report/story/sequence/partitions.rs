@@ -34,7 +34,7 @@ impl Partition {
         let step = rows[first].step;
         let cut = run.entry(step.event?).filter(|entry| entry.kind == TraceKind::Cut)?;
         let until = step.until.unwrap_or(Time::MAX);
-        let end = (first + 1..rows.len()).find(|it| until <= rows[*it].at()).unwrap_or(rows.len());
+        let end = (first + 1..rows.len()).find(|it| until <= rows[*it].at).unwrap_or(rows.len());
 
         let side = |lane: Endpoint| {
             sides(run, cut).get(usize::from(lane.0)).copied().filter(|side| *side < u8::MAX)
