@@ -724,7 +724,8 @@ fn the_sequence_diagram_of_every_protocol_precedes_a_chart_of_its_violation_and_
             violated.unwrap_or_else(|| panic!("{scenario} must violate a property")).property;
         let label = format!("{property} violated");
         let is_quoted = picture.contains(&format!("{label}: "));
-        assert_eq!(is_quoted, *name != "in_doubt", "{scenario}: a time chart quotes no witness");
+        let is_time_chart = ["in_doubt", "raft_logs"].contains(name);
+        assert_eq!(is_quoted, !is_time_chart, "{scenario}: a time chart quotes no witness");
         if face == "waterfall" {
             assert!(
                 picture.contains("class=\"row fault"),
