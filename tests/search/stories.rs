@@ -180,6 +180,13 @@ impl<'a> Mark<'a> {
         receipt.map(|entry| entry.at)
     }
 
+    fn ends_sync(&self, run: &Run) -> bool {
+        run.entries.iter().any(|entry| {
+            (entry.kind, entry.at) == (TraceKind::Durable, self.at)
+                && run.catalog.endpoint(entry.who) == self.from
+        })
+    }
+
     /// Returns whether it is an earlier step that reaches the node of `other`, or happens there.
     fn may_cause(&self, other: &Self) -> bool {
         let is_other_step = !self.step.is_empty() && self.step != other.step;
@@ -208,8 +215,9 @@ fn out_of_order(run: &Run, table: &str) -> Vec<String> {
             problems.push(format!("`{}` is above `{}`", mark.label, cause.label));
         }
         let arrival = mark.step.is_empty().then(|| mark.arrival(run)).flatten();
+        // A note at the end of a sync belongs to the handler of an earlier message.
         let is_effect =
-            |it: &&Mark<'_>| it.from == mark.to && arrival.is_some_and(|at| at <= it.at);
+            |it: &&Mark<'_>| it.from == mark.to && arrival == Some(it.at) && !it.ends_sync(run);
         if let Some(effect) = marks[..index].iter().filter(|it| it.to.is_empty()).find(is_effect) {
             problems.push(format!("`{}` is above the message `{}`", effect.label, mark.label));
         }

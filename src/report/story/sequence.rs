@@ -149,19 +149,19 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
         let colour = story.colour_of(step);
         let mut marks: Vec<&Mark> = step.marks.iter().collect();
         for input in &step.inputs {
-            if drawn.iter().any(|mark| (mark.at, mark.shape) == (input.at, input.shape)) {
-                continue;
-            }
-            drawn.push(input);
-            if input.at <= step.at {
-                insert_input(&mut rows, input, step);
-                continue;
+            if !drawn.iter().any(|mark| (mark.at, mark.shape) == (input.at, input.shape)) {
+                drawn.push(input);
+                match input.at <= step.at {
+                    true => insert_input(&mut rows, input, step),
+                    false => pending.push(Row::of(input, step, Colour::Grey)),
+                }
             }
             // Several nodes share the step, and this one got its message after the first had acted.
-            let receiver = &input.shape.lanes()[1..];
-            let own = marks.extract_if(1.., |it| it.shape.lanes() == receiver);
-            pending.push(Row::of(input, step, Colour::Grey));
-            pending.extend(own.map(|mark| Row::of(mark, step, colour)));
+            if step.at < input.at {
+                let receiver = &input.shape.lanes()[1..];
+                let own = marks.extract_if(1.., |it| it.shape.lanes() == receiver);
+                pending.extend(own.map(|mark| Row::of(mark, step, colour)));
+            }
         }
 
         let badge = Some(Badge::of(number, step));
