@@ -359,10 +359,19 @@ impl<'a> TypedValue<'a> {
             (Schema::List(_), SyntaxKind::Tuple(_)) if self.node.name.is_none() => {
                 vec![format!("[{items}]")]
             }
-            (Schema::List(_), _) if !self.written().contains('\n') => {
+            (Schema::List(item), _) if !self.written().contains('\n') && self.could_be(item()) => {
                 vec![format!("[{}]", self.written())]
             }
             _ => Vec::new(),
+        }
+    }
+
+    /// Returns whether the value has the outward form that a schema needs.
+    fn could_be(&self, schema: Schema) -> bool {
+        match unwrapped(schema) {
+            Schema::Choices(choices) => written_variant(choices, self.text, self.node).is_some(),
+            Schema::Fields(_) | Schema::Tuple(_) => self.node.body.is_some(),
+            _ => true,
         }
     }
 

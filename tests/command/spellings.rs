@@ -142,6 +142,13 @@ fn an_unknown_variant_is_offered_as_one_that_can_hold_its_value() {
 }
 
 #[test]
+fn a_value_is_offered_as_a_list_only_if_it_can_be_an_item() {
+    let groups = r#"[["r1", "r2"], ["r3", "r4", "r5"]]"#;
+    assert_contains(&help_of(&replaced(groups, "Rest")), &["write [Rest]"]);
+    assert_contains(&help_of(&replaced(groups, "Random")), &["write it like ["]);
+}
+
+#[test]
 fn a_field_beside_the_value_that_it_belongs_to_is_moved_into_it() {
     let text = replaced(r#", down: "50ms")"#, r#"), down: "50ms""#);
     assert_contains(&help_of(&text), &[r#"move `down: "50ms"` into `Crash(…)`"#]);
