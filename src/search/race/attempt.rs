@@ -13,7 +13,7 @@ use super::{
     serial_runs::{Purpose, Reference, SerialRun, SerialRuns},
 };
 use crate::{
-    blueprint::schedule::{Schedule, SerialOrder},
+    blueprint::schedule::{CrashFindings, Schedule, SerialOrder},
     checkers::{
         FindingKind,
         serial::{self, Judgement, NO_NEW_ERRORS, Outcome, judge},
@@ -25,8 +25,12 @@ use crate::{
 /// A hold alone can make any design miss a shorter deadline.
 const DEADLINE_MIN: Duration = Duration::from_secs(1);
 
-/// The serial run without which there is no judgement yet.
-pub(super) type Missing = Box<SerialRun>;
+/// What a judgement still lacks.
+pub(super) struct Missing {
+    pub(super) run: Box<SerialRun>,
+    /// Whether the runs so far already point to a failure.
+    pub(super) is_suspect: bool,
+}
 
 pub(super) struct Attempt {
     pub(super) case: Case,
@@ -52,7 +56,7 @@ struct Lookups<'a> {
     may_renumber: bool,
     has_renumbered: bool,
     found: Table<SerialOrder, Reference>,
-    missing: Option<Missing>,
+    missing: Option<SerialRun>,
 }
 
 impl<'a> Lookups<'a> {
@@ -78,7 +82,7 @@ impl<'a> Lookups<'a> {
             self.has_renumbered |= reference.is_some();
         }
         let Some(reference) = reference else {
-            self.missing = Some(Box::new(run));
+            self.missing = Some(run);
             return Err(String::new());
         };
         self.found.insert(order.clone(), reference.clone());
@@ -115,12 +119,16 @@ impl Attempt {
     /// A renumbered run may accept an outcome, but a finding needs the case's own serial runs.
     pub(super) fn judge(&self, bench: &Bench<'_>, known: &SerialRuns) -> Result<Trial, Missing> {
         let mut lookups = Lookups::new(self, known, bench.may_renumber());
-        let mut trial = self.compare(bench, &mut lookups)?;
+        let mut trial =
+            self.compare(bench, &mut lookups).map_err(|run| Missing { run, is_suspect: false })?;
         if lookups.has_renumbered && !trial.is_clean() {
+            let is_suspect = trial.causes.iter().any(|cause| !cause.is_warning(bench.system()));
             lookups = Lookups::new(self, known, false);
-            trial = self.compare(bench, &mut lookups)?;
+            trial = self.compare(bench, &mut lookups).map_err(|run| Missing { run, is_suspect })?;
         }
-        self.add_own_violations(known, &mut trial)?;
+        let is_suspect = self.schedule.crash.is_none()
+            || bench.system().race.settings.crashes == CrashFindings::Fail;
+        self.add_own_violations(known, &mut trial).map_err(|run| Missing { run, is_suspect })?;
 
         for cause in &mut trial.causes {
             cause.references = lookups.found.keys().cloned().collect();
@@ -134,7 +142,11 @@ impl Attempt {
         Ok(trial)
     }
 
-    fn compare(&self, bench: &Bench<'_>, lookups: &mut Lookups<'_>) -> Result<Trial, Missing> {
+    fn compare(
+        &self,
+        bench: &Bench<'_>,
+        lookups: &mut Lookups<'_>,
+    ) -> Result<Trial, Box<SerialRun>> {
         let trial = match &self.outcome {
             Ok(outcome) => {
                 let mut reference = |order: &SerialOrder| lookups.reference(order);
@@ -143,7 +155,7 @@ impl Attempt {
             }
             Err(exception) => self.judge_exception(exception, lookups),
         };
-        lookups.missing.take().map_or(Ok(trial), Err)
+        lookups.missing.take().map_or(Ok(trial), |run| Err(Box::new(run)))
     }
 
     fn trial_of(&self, outcome: &Outcome, judgement: Result<Judgement, String>) -> Trial {
@@ -172,7 +184,11 @@ impl Attempt {
         Trial { causes: vec![cause], ..Trial::default() }
     }
 
-    fn add_own_violations(&self, known: &SerialRuns, trial: &mut Trial) -> Result<(), Missing> {
+    fn add_own_violations(
+        &self,
+        known: &SerialRuns,
+        trial: &mut Trial,
+    ) -> Result<(), Box<SerialRun>> {
         for OwnViolation { property, sentence, has_short_deadline, kind } in &self.violations {
             if *has_short_deadline {
                 trial.rushed.push(property);
@@ -192,7 +208,10 @@ impl Attempt {
     }
 
     /// Returns the scenario's own properties that its actors violate without a hold or a crash.
-    fn serial_violations<'k>(&self, known: &'k SerialRuns) -> Result<&'k [&'static str], Missing> {
+    fn serial_violations<'k>(
+        &self,
+        known: &'k SerialRuns,
+    ) -> Result<&'k [&'static str], Box<SerialRun>> {
         let undisturbed =
             Schedule { holds: Vec::new(), late_hold: None, crash: None, ..self.schedule.clone() };
         let run = SerialRun::new(Purpose::Violations, &self.requests, undisturbed);
@@ -209,7 +228,7 @@ impl Bench<'_> {
         loop {
             match attempt.judge(self, known) {
                 Ok(trial) => return (trial, runs),
-                Err(missing) => known.insert(&missing, missing.run(self)),
+                Err(Missing { run, .. }) => known.insert(&run, run.run(self)),
             }
             runs += 1;
         }

@@ -250,7 +250,8 @@ pub(super) fn later_states(
     participants: &[Participant],
     initial: &Profiles,
 ) -> Vec<(State, Participant)> {
-    let mut jobs = Vec::new();
+    // A small budget examines only the first.
+    let mut jobs = limit_states(bench);
     for (actor, profile) in
         initial.iter().filter(|(_, profile)| profile.has_worked && profile.footprint.has_writes())
     {
@@ -288,8 +289,6 @@ pub(super) fn later_states(
         let state = State { refusing: Some(operation.name), ..State::default() };
         jobs.extend(callers.map(|(actor, _)| (state.clone(), *actor)));
     }
-
-    jobs.extend(limit_states(bench));
 
     let mut seen = BTreeSet::new();
     jobs.retain(|job @ (state, actor)| {

@@ -5,14 +5,14 @@
 //! ```
 //!
 //! A state repeats another for a group if the actors take the same paths, and change the same
-//! columns, in every serial order. A state next to a limit is always tried: a check before an atomic
+//! columns, in every serial order. A state next to a limit never does: a check before an atomic
 //! decrement oversells only at the last item.
 
 use super::{
     Participant, Search, Stage,
     case::State,
     groups::{self, Group, Profiles},
-    serial_runs::{Purpose, SerialRun},
+    serial_runs::{Purpose, Reference, SerialRun},
 };
 use crate::{
     blueprint::schedule::SerialOrder,
@@ -134,8 +134,19 @@ impl Search<'_> {
                 runs.extend(self.serial_orders(group));
             }
         }
-        runs.retain(|run| self.serial_runs.renumbered_outcome(run).is_none());
-        self.run_serially(runs.iter().collect());
+        // Runs that differ only in the numbers of their requests take turns.
+        while !runs.is_empty() && 0 < self.runs.remaining() {
+            runs.retain(|run| self.known_outcome(run).is_none());
+            self.run_serially(runs.iter().collect());
+        }
+    }
+
+    fn known_outcome(&self, run: &SerialRun) -> Option<Reference> {
+        if self.bench.may_renumber() {
+            self.serial_runs.renumbered_outcome(run)
+        } else {
+            self.serial_runs.outcome(run)
+        }
     }
 
     fn serial_orders(&self, group: &Group) -> Vec<SerialRun> {
@@ -153,7 +164,7 @@ impl Search<'_> {
     fn paths_of(&self, group: &Group) -> Option<Vec<Paths>> {
         let mut paths = Vec::new();
         for run in self.serial_orders(group) {
-            let outcome = self.serial_runs.renumbered_outcome(&run)?.ok()?;
+            let outcome = self.known_outcome(&run)?.ok()?;
             paths.push(outcome.is_complete.then(|| outcome.paths())?);
         }
         Some(paths)

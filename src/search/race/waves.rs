@@ -22,6 +22,8 @@ const GROWTH_DIVISOR: u64 = 2;
 /// A wave leaves this many runs for each of its cases. Three actors need up to 12 serial runs.
 const RUNS_PER_CASE: u64 = 13;
 
+const UNCONFIRMED: &str = "the budget ended before a likely finding was confirmed";
+
 /// A group, with the schedules that it has left.
 struct Turn {
     group: Group,
@@ -79,7 +81,15 @@ impl Search<'_> {
 
         let mut untried = cases.len() as u64;
         for (judged, index) in self.run_and_judge(&cases).into_iter().zip(turn_of_case) {
-            let Ok(trial) = judged.result else { continue };
+            let trial = match judged.result {
+                Ok(trial) => trial,
+                Err(missing) => {
+                    if missing.is_suspect && !self.runs.is_stopped() {
+                        self.note_undecided(UNCONFIRMED.to_owned(), true);
+                    }
+                    continue;
+                }
+            };
             untried -= 1;
             if self.options.is_reduced {
                 self.result.equivalent += turns[index].group.remove_holds(&trial.equivalent_holds);
@@ -100,7 +110,7 @@ impl Search<'_> {
 
         loop {
             let missing = wave.iter().filter_map(|judged| judged.result.as_ref().err());
-            if self.run_serially(missing.map(|run| &**run).collect()) == 0 {
+            if self.run_serially(missing.map(|it| &*it.run).collect()) == 0 {
                 return wave;
             }
             for judged in wave.iter_mut().filter(|judged| judged.result.is_err()) {

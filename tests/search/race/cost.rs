@@ -41,6 +41,25 @@ fn a_search_that_leaves_schedules_untried_has_made_exactly_its_budget_of_runs() 
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_budget_that_ends_before_a_finding_is_confirmed_gives_no_pass() {
+    // Only three requests break the rule, and they do so one at a time too.
+    let handlers = r#"(on: Request("act"), do: [Transaction([
+        Sql("SELECT balance FROM accounts FOR UPDATE"), Sql("UPDATE accounts SET balance = balance - 40")])])"#;
+    let file = Model { handlers, ..BANK }.save("unconfirmed");
+    let rule =
+        r#"Rules({"solvent": Always(no_rows: "SELECT id FROM accounts WHERE balance < 0")})"#;
+    let race = |budget| {
+        json(&format!("splitbrain race {file} --set 'checks=[{rule}]' --budget {budget} -j 1"))
+    };
+
+    let enough = (1..200).find(|budget| race(*budget)["verdict"] == "failed").unwrap();
+    let short = race(enough - 1);
+    assert_eq!(short["verdict"], "undecided");
+    assert_says(&short["doubts"].to_string(), &["before a likely finding was confirmed"]);
+}
+
+#[test]
 fn fail_fast_stops_at_the_first_failure() {
     let report = json(&format!("splitbrain race {} --fail-fast", BANK.save("fail_fast")));
     assert_eq!(failures(&report), ["serial: accounts.balance, the answer of app.act"]);
