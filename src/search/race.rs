@@ -109,6 +109,7 @@ pub(crate) fn race(
         runs: Runs::new(options.budget, workers, options.on_progress),
         serial_runs: SerialRuns::default(),
         precedents: Precedents::default(),
+        has_repeated_state: false,
         result: RaceResult::default(),
         findings: Findings::default(),
         working: BTreeSet::new(),
@@ -151,6 +152,8 @@ struct Search<'a> {
     runs: Runs<'a>,
     serial_runs: SerialRuns,
     precedents: Precedents,
+    /// Whether a later state has proved to be equivalent to one that was tried.
+    has_repeated_state: bool,
     result: RaceResult,
     findings: Findings,
     /// The handlers of the participants that have succeeded or written in some state.
@@ -187,7 +190,8 @@ impl Search<'_> {
         self.try_later_groups(later.changed);
         let lacks_paths = needs_later_states && self.has_left_later_states();
         self.try_later_groups(later.unchanged);
-        let has_tried_none = !self.result.tried.contains_key(&Stage::LaterStates);
+        let has_tried_none =
+            !self.has_repeated_state && !self.result.tried.contains_key(&Stage::LaterStates);
         let lacks_later_states = lacks_paths || has_tried_none && self.has_left_later_states();
 
         self.try_groups(Stage::Triples, groups::retries(&self.detours, &profiles));

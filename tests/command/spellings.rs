@@ -120,7 +120,7 @@ fn an_unknown_name_gets_one_error_whose_help_has_the_text_that_was_meant() {
 
 /// Returns the help of all errors of a scenario.
 fn help_of(text: &str) -> String {
-    let errors = loaded(text).err().unwrap();
+    let errors = loaded(text).err().expect("the scenario has a mistake");
     errors.into_iter().flat_map(|error| error.help).collect::<Vec<_>>().join("\n")
 }
 

@@ -22,8 +22,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The share of the remaining budget that may go into running single actors from later states.
 const PROFILING_DIVISOR: u64 = 4;
-/// The number of groups whose serial orders run before any of their schedules does.
-const BATCH_SIZE: usize = 32;
 
 /// The groups of the later states.
 #[derive(Default)]
@@ -75,7 +73,7 @@ impl Search<'_> {
         initial: &Profiles,
     ) -> LaterGroups {
         let jobs = groups::later_states(self.bench, participants, initial);
-        let affordable = jobs.len().min((self.runs.remaining() / PROFILING_DIVISOR) as usize);
+        let affordable = jobs.len().min(self.runs.remaining().div_ceil(PROFILING_DIVISOR) as usize);
         let unexamined: BTreeSet<&State> = jobs[affordable..].iter().map(|(it, _)| it).collect();
         self.result.unexamined_states = unexamined.len();
 
@@ -109,7 +107,11 @@ impl Search<'_> {
             return self.try_groups(Stage::LaterStates, groups);
         }
         let limits = groups::limit_states(self.bench);
-        for batch in groups.chunks(BATCH_SIZE) {
+        let mut rest = &groups[..];
+        while !rest.is_empty() {
+            // The serial orders of a batch must leave runs for its schedules.
+            let batch;
+            (batch, rest) = rest.split_at(self.wave_size().min(rest.len()));
             if 0 < self.runs.remaining() {
                 self.run_serial_orders(batch);
             }
@@ -117,6 +119,7 @@ impl Search<'_> {
             for group in batch {
                 if self.is_repetition(group) && limits.iter().all(|(it, _)| *it != group.state) {
                     self.result.equivalent += group.interferences.len() as u64;
+                    self.has_repeated_state = true;
                 } else {
                     new.push(group.clone());
                 }

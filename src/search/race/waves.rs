@@ -61,7 +61,7 @@ impl Search<'_> {
         self.add_untried(stage, untried);
     }
 
-    fn wave_size(&self) -> usize {
+    pub(super) fn wave_size(&self) -> usize {
         let affordable = self.runs.remaining() / RUNS_PER_CASE;
         let grown = 1 + self.result.tried.values().sum::<u64>() / GROWTH_DIVISOR;
         affordable.min(grown).clamp(1, WAVE_SIZE_MAX) as usize

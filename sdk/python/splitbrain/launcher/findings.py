@@ -142,7 +142,9 @@ class Wording:
         return join(stderr, *self._findings(report), "\n".join(lines))
 
     def _doubts(self, report: Race) -> list[str]:
-        doubts = [_paragraph("undecided", doubt) for doubt in report["doubts"][:_LISTED_MAX]]
+        has_failed = any(one["severity"] == "error" for one in report["findings"])
+        label = "unknown" if has_failed else "undecided"
+        doubts = [_paragraph(label, doubt) for doubt in report["doubts"][:_LISTED_MAX]]
         if doubts and self.lost_threads:
             text = (
                 f"an actor's process lacks these threads of the fixtures: "
