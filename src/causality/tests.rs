@@ -134,7 +134,7 @@ fn a_missing_value_leads_to_what_removed_it() {
 fn a_wait_leads_to_the_lock_or_the_last_message() {
     assert_edge(
         "system/opposite_transfers",
-        "bank2 (transfer #2) ran UPDATE accounts SET balance = balance + 11 WHERE id = 1 → 40P01: deadlock detected",
+        "bank2 (transfer #2) waited 999ms for a lock of bank1 (transfer #1)",
         EdgeKind::WaitsFor,
         "bank1 (transfer #1) ran UPDATE accounts SET balance = balance - 18 WHERE id = 1",
     );

@@ -31,11 +31,18 @@ fn every_diagram_is_valid_svg_and_deterministic() {
 
 #[test]
 fn in_doubt_periods_crashes_losses_and_citations_are_drawn() {
-    let diagram =
-        space_time(&TestScenario::coordinator_crash().run(42), SpaceTimeOptions::default());
-    for class in ["doubt", "crash", "message m3 lost", "ring", "operation unknown", "gap"] {
-        assert!(diagram.contains(&format!("class=\"{class}\"")), "{class}");
-    }
+    let run = TestScenario::coordinator_crash().run(42);
+    let diagram = space_time(&run, SpaceTimeOptions::default());
+    let mut missing = vec!["doubt", "crash", "ring", "operation unknown", "gap"];
+    missing.retain(|class| !diagram.contains(&format!("class=\"{class}\"")));
+    assert_eq!(missing, [""; 0]);
+
+    // The messages to the crashed coordinator are no cause of the violation, so only a focus has one.
+    let mut losses = run.entries.iter().filter(|it| matches!(it.kind, TraceKind::Lose(_)));
+    assert!(losses.any(|loss| {
+        let options = SpaceTimeOptions { focus: Some(loss.event), ..Default::default() };
+        space_time(&run, options).contains("class=\"message m3 lost\"")
+    }));
 }
 
 #[test]
