@@ -29,7 +29,7 @@ use crate::{
         model::{
             Component, Model,
             messages::{
-                Cue, Message, Record, ReplyTo, Request, Response, Timer, attempt::Attempt,
+                Message, Record, ReplyTo, Request, Response, Timer, attempt::Attempt,
                 broker::Entry as BrokerEntry, database_log,
             },
             values::Shared,
@@ -193,7 +193,7 @@ impl Protocol for System {
                 service.on_session_message(from, message, ctx);
             }
             (Self::Service(service), Message::Cue(cue)) => service.on_cue(cue, ctx),
-            (Self::Queue(queue), Message::Cue(Cue::EndDelay(job))) => queue.end_delay(job, ctx),
+            (Self::Queue(queue), Message::EndDelay(job)) => queue.end_delay(job, ctx),
             (Self::Redis(redis), Message::Redis(packet)) => redis.on_packet(from, &packet, ctx),
             (Self::Service(service), Message::RedisReply(packet)) => {
                 service.on_redis_reply(&packet, ctx);

@@ -140,6 +140,8 @@ messages! {
         Cue(Cue),
         Redis(Shared<redis::Packet<redis::Batch>>),
         RedisReply(Shared<redis::Packet<redis::Output>>),
+        /// From a schedule's director: the queue's delayed job with this number becomes ready.
+        EndDelay(u32),
     }
 }
 
@@ -171,7 +173,7 @@ debug_text!(Message {
     Self::Notified(session) => "Notified(session {})", rpc::id_text(*session);
     Self::Cue(Cue::Resume(task)) => "Cue(resume task {})", rpc::id_text(*task);
     Self::Cue(Cue::Tick { handler, tick }) => "Cue(tick {tick:?} of {handler:?})";
-    Self::Cue(Cue::EndDelay(job)) => "Cue(end the delay of job {job:?})";
+    Self::EndDelay(job) => "EndDelay(job {job:?})";
     Self::Redis(packet) => "Redis({packet:?})";
     Self::RedisReply(packet) => "RedisReply({packet:?})";
     Self::Connect => "Connect";
@@ -204,7 +206,8 @@ impl Message {
     }
 }
 
-/// An instruction of a schedule's director to a service instance or a queue.
+/// An instruction of a schedule's director to a service instance. It must gain no variant, because
+/// that would renumber the labels of the later messages, which trace hashes contain.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Cue {
     /// The execution with this id begins or continues.
@@ -213,8 +216,6 @@ pub(crate) enum Cue {
         handler: Symbol,
         tick: u32,
     },
-    /// The queue's delayed job with this number becomes ready.
-    EndDelay(u32),
 }
 
 /// A call of a service's handler or of an external API.

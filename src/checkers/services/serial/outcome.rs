@@ -48,7 +48,7 @@ pub(crate) struct Outcome {
     pub(super) jumps: Vec<Jump>,
     /// Whether its schedule has ended with a quiet system.
     pub(crate) is_complete: bool,
-    /// See [`ScheduleEnded`].
+    /// See [`ScheduleEnded`](crate::vocabulary::system::ScheduleEnded).
     pub(super) cut_holds: u16,
     pub(super) idle_ticks: u16,
 }

@@ -1,17 +1,14 @@
 //! The delayed jobs of a schedule with `skips_delays`. The director starts them instead of their queue.
 //!
 //! ```text
-//!   a queue ──DelayedJob──▶ the board ──due, or nothing else is left to do──▶ clocks jump ──Cue──▶ ready
+//!   a queue ──DelayedJob──▶ the board ──due, or nothing else is left to do──▶ clocks jump ──EndDelay──▶ ready
 //! ```
 //!
 //! Only the wall clocks jump. So a delay of a week costs no events, and is no part of the run's length.
 
 use super::{Board, Ctx, board};
 use crate::{
-    system::{
-        model::messages::{Cue, Message},
-        prelude::*,
-    },
+    system::{model::messages::Message, prelude::*},
     vocabulary::accesses::DelayEnded,
 };
 
@@ -61,7 +58,7 @@ pub(super) fn start(job: DelayedJob, ctx: &mut Ctx<'_>) {
 
     ctx.advance_wall_clocks(skipped);
     ctx.annotate(|facts| facts.emit_custom(&DelayEnded { skipped: skipped.as_nanos() }));
-    ctx.send(job.queue, Message::Cue(Cue::EndDelay(job.number)));
+    ctx.send(job.queue, Message::EndDelay(job.number));
 }
 
 impl Board {

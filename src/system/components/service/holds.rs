@@ -198,7 +198,6 @@ impl Service {
                     self.proceed(id, input, ctx);
                 }
             }
-            Cue::EndDelay(_) => unreachable!("only a queue delays jobs"),
         }
         self.start_tasks(ctx);
     }
