@@ -199,7 +199,8 @@ impl Story {
         let setup = setup::of(run, property, &draft.slice, &draft.circumstances);
 
         if let Some(account) = &run.finding(property).account {
-            let (violation, steps) = (sanitize(&account.summary), account::steps(account));
+            let violation = sanitize(&account.summary);
+            let steps = account::steps(account);
             return Some(Self {
                 property,
                 name: shown_name(result),

@@ -38,7 +38,8 @@ crate::settings! {
 pub enum FaultSpec {
     /// A node loses its memory, its timers and its inbox; messages already sent stay in flight. By
     /// default this is a power failure: the log keeps its durable records and a random prefix of
-    /// the rest, and an unsynced write to a file is kept, lost or torn. `disk: Wipe` also erases the disk, and `disk: KeepCache` kills only the process.
+    /// the rest, and an unsynced write to a file is kept, lost or torn. `disk: Wipe` also erases
+    /// the disk, and `disk: KeepCache` kills only the process.
     /// The node restarts and replays its log after `down`, or sooner if the run's final fault-free
     /// period (`quiet_tail`) repairs it. With `down: "forever"` it never restarts,
     /// and the guarantees are still checked on the other nodes. An event trigger interrupts the

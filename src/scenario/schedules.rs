@@ -198,11 +198,6 @@ pub(crate) fn describe_exception(failure: &str) -> String {
     format!("the program fails with {summary}")
 }
 
-/// Returns that clause without the exception's message, which differs between schedules.
-pub(crate) fn kind_of_exception(clause: &str) -> &str {
-    clause.split(':').next().unwrap_or_default()
-}
-
 impl RunSetup {
     pub(crate) fn following(&self, schedule: Schedule) -> Arc<Self> {
         let mut setup = self.clone();

@@ -52,6 +52,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("scenario/run", "is_program_failure", "a panic has only its message"),
     ("search/export", "without_numbers", "an exported path has only the text of a message"),
     ("search/fingerprint/shape", "", "fingerprints are released, and a user's checker has no kind"),
+    ("search/race/attempt", "kind_of_exception", "a program's exception has only its message"),
     ("search/shrink/retarget", "tokens", "ranks similar messages, and every guess is run"),
     ("search/verdict", "is_located_in", "a panic has only its message"),
     ("search/verdict", "panicked_invariant", "a panic has only its message"),

@@ -22,6 +22,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// A message is late if it takes this many times the median latency, and at least `LATE_MIN`.
+/// Ordinary jitter stays below both.
 const LATE_FACTOR: u64 = 5;
 const LATE_MIN: Duration = Duration::from_millis(20);
 

@@ -183,8 +183,11 @@ impl Execution<'_> {
         self.fields.get(*name).is_some_and(|own| *value == own.into())
     }
 
-    /// Describes an end that was no success.
+    /// Describes an end that was no success. Events give a reset connection the reason `timeout`.
     pub(crate) fn describe_failure(&self, reason: &str) -> String {
+        if reason == "timeout" && self.actions.last().is_some_and(|last| last.is_reset) {
+            return "gave up, because its connection was reset".to_owned();
+        }
         format!("{}: {reason}", if self.has_refused { "refused" } else { "gave up" })
     }
 

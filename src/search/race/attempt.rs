@@ -18,12 +18,15 @@ use crate::{
         FindingKind,
         serial::{self, Judgement, NO_NEW_ERRORS, Outcome, judge},
     },
-    scenario::schedules::{describe_exception, kind_of_exception},
+    scenario::schedules::describe_exception,
     search::prelude::*,
 };
 
 /// A hold alone can make any design miss a shorter deadline.
 const DEADLINE_MIN: Duration = Duration::from_secs(1);
+
+/// The result of a lookup in a judgement that is void. It is repeated once the run has been made.
+const NOT_RUN: &str = "this order has not been run";
 
 /// What a judgement still lacks.
 pub(super) struct Missing {
@@ -68,7 +71,7 @@ impl<'a> Lookups<'a> {
     /// After a missing run, the judgement is void and every lookup fails.
     fn reference(&mut self, order: &SerialOrder) -> Reference {
         if self.missing.is_some() {
-            return Err(String::new());
+            return Err(NOT_RUN.to_owned());
         }
         if let Some(reference) = self.found.get(order) {
             return reference.clone();
@@ -83,11 +86,16 @@ impl<'a> Lookups<'a> {
         }
         let Some(reference) = reference else {
             self.missing = Some(run);
-            return Err(String::new());
+            return Err(NOT_RUN.to_owned());
         };
         self.found.insert(order.clone(), reference.clone());
         reference
     }
+}
+
+/// Returns the clause about an exception without its message, which differs between schedules.
+fn kind_of_exception(clause: &str) -> &str {
+    clause.split(':').next().unwrap_or_default()
 }
 
 fn own_violations(run: &Run) -> Vec<OwnViolation> {

@@ -1,7 +1,8 @@
 //! Keeps one violation for each cause, with its shortest schedule.
 //!
 //! ```text
-//!   the same hold from another state · the same handlers on a shared column · no new column ──▶ known
+//!   the same hold from another state · the same handlers on a shared column ─┬─▶ known
+//!   no new column · the same pattern in the same lines ───────────────────────┘
 //! ```
 //!
 //! Other handlers that spoil further columns have a race of their own, even if they share some.
@@ -33,6 +34,12 @@ impl Finding {
                 || handlers(&self.case) == handlers(case))
     }
 
+    fn has_code_of(&self, cause: &Cause) -> bool {
+        let explanations = self.cause.explanation.as_ref().zip(cause.explanation.as_ref());
+        self.cause.damage == cause.damage
+            && explanations.is_some_and(|(own, other)| own.has_code_of(other))
+    }
+
     /// One race can spoil other columns when it starts from another state.
     fn has_schedule_of(&self, case: &Case) -> bool {
         let mut cases = self.seen_in.iter();
@@ -46,7 +53,9 @@ impl Findings {
         let is_same = |known: &&mut Finding| {
             (known.cause.property, known.cause.follows_crash)
                 == (cause.property, cause.follows_crash)
-                && (known.has_subjects_of(&case, &cause, sample) || known.has_schedule_of(&case))
+                && (known.has_subjects_of(&case, &cause, sample)
+                    || known.has_schedule_of(&case)
+                    || known.has_code_of(&cause))
         };
         let Some(known) = self.0.iter_mut().find(is_same) else {
             self.0.push(Finding { seen_in: vec![case.clone()], case, cause });

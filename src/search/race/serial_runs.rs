@@ -75,6 +75,7 @@ impl SerialRun {
             Purpose::Outcome => SerialResult::Outcome(bench.outcome(&setup, &schedule)),
             Purpose::Violations => {
                 let run = bench.run(&setup, schedule, Recording::HashOnly);
+                // After an exception, the schedule's own violations count as its findings.
                 let violated = run.map(|run| violated_properties(&run.judgements));
                 SerialResult::Violations(violated.unwrap_or_default())
             }

@@ -102,7 +102,8 @@ impl Search<'_> {
     /// Only the end of the budget or an interrupt leaves a case without its trial.
     fn run_and_judge(&mut self, cases: &[Case]) -> Vec<Judged> {
         self.serial_runs.trim();
-        let (bench, known) = (self.bench, &self.serial_runs);
+        let bench = self.bench;
+        let known = &self.serial_runs;
         let mut wave = self.runs.execute(cases, &|case| {
             let attempt = Attempt::run(bench, case);
             Judged { result: attempt.judge(bench, known), attempt }

@@ -367,6 +367,7 @@ fn samples(schema: Schema) -> Vec<String> {
 fn other_numbers(current: &str) -> Vec<String> {
     let Some((scale, now)) = Scale::parse(current) else { return Vec::new() };
     let times = |factor| now.saturating_mul(factor);
+    // The small step is the least change, and the large one shows whether the direction helps.
     let mut values = match scale {
         Scale::Duration if now == 0 => return samples(Schema::One(Quantity::Duration)),
         Scale::Duration => vec![times(2), times(10), now / 2, now / 10],

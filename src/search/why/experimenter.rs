@@ -241,6 +241,7 @@ fn design_digest(plan: &Plan) -> u64 {
 }
 
 /// Returns the event limit for changed runs. A change may make a protocol poll without end.
+/// The factor leaves room for retries, and the constant for a run that its failure has cut short.
 pub(super) fn event_limit(events: u64) -> u64 {
     5 * events + 50_000
 }

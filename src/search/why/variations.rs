@@ -25,6 +25,8 @@ use crate::{
 
 /// The largest factor by which a fault is lengthened.
 const FACTOR_MAX: u64 = 10;
+/// No run has this many occurrences of a step, and twice the number still fits its type.
+const OCCURRENCE_MAX: u64 = 1 << 20;
 /// One in this many variations is aimed.
 const AIMED_EVERY: u64 = 3;
 /// The first seed of the variations. It lies beyond those of all but the largest baselines.
@@ -155,7 +157,8 @@ impl Variator<'_> {
             | TriggerSpec::Inside { nth, .. }
                 if self.aim.is_none() && matches!(timing, Timing::Shifted | Timing::Scattered) =>
             {
-                *nth = 1 + self.draw(id, u64::from(*nth).min(1 << 20) * 2 + 1) as u32;
+                // As many earlier occurrences as later ones are drawn.
+                *nth = 1 + self.draw(id, u64::from(*nth).min(OCCURRENCE_MAX) * 2 + 1) as u32;
             }
             _ => {}
         }
@@ -168,6 +171,7 @@ impl Variator<'_> {
         let active =
             run.r#for.as_nanos().saturating_sub(run.quiet_tail.map_or(0, Duration::as_nanos));
         let anywhere = |name: &str, at: u64| {
+            // Most draws stay around the old time, where the work is. A fault at 0 moves too.
             let bound = self.pick("range", &[at.saturating_mul(2), at.saturating_mul(2), active]);
             round_down(self.draw(name, bound.max(active / 100)), 3)
         };

@@ -172,6 +172,11 @@ fn a_reset_connection_is_told_with_the_crash_that_closed_it() {
 }
 
 #[test]
+fn an_execution_that_ends_at_a_reset_is_not_said_to_time_out() {
+    assert_story(&run("reset_job"), &["gave up, because its connection was reset"], &["timeout"]);
+}
+
+#[test]
 fn a_count_leads_to_a_row_that_it_counted() {
     let steps = ["VALUES (3, 'busy')", "app1 crashed", "#3) never ran UPDATE", "→ ahead 1"];
     assert_story(&run("blocking_row"), &steps, &["#21"]);

@@ -15,6 +15,8 @@ class _Words(NamedTuple):
     lock: str
     #: An assignment that the server computes, with the fields `column` and `change`.
     increment: str
+    #: The repair of a column that is computed from other rows.
+    recomputation: str
     #: The repair of each other pattern. `{lock}` stands for the one above.
     patterns: dict[str, str]
     #: Those of a check before an insert, by what has gone wrong with the insert.
@@ -24,6 +26,8 @@ class _Words(NamedTuple):
 _DJANGO = _Words(
     lock="read with select_for_update() in transaction.atomic()",
     increment='write F("{column}") {change}',
+    recomputation="begin a transaction.atomic() by locking the row that stores the result, with "
+    "select_for_update()",
     patterns={
         "stale save of a whole row": "save(update_fields=[...]) with only the fields that change, "
         "or {lock}",
@@ -49,6 +53,8 @@ _DJANGO = _Words(
 _SQLALCHEMY = _Words(
     lock="read with with_for_update()",
     increment="assign Model.{column} {change}",
+    recomputation="begin the transaction by locking the row that stores the result, with "
+    "with_for_update()",
     patterns={
         "stale save of a whole row": "assign only the attributes that change, or {lock}",
         "stale check": "{lock}, or put the check into update().where(...) and test its rowcount",
@@ -86,6 +92,8 @@ def repair_of(finding: Finding, mapper: MapperName | None) -> str | None:
         return words.patterns[pattern].format(lock=words.lock)
     if pattern != "lost update":
         return finding.get("repair")
+    if target.get("is_recomputed"):
+        return words.recomputation
 
     column, increment = target["column"], target["increment"]
     if column is None or increment is None:

@@ -81,6 +81,8 @@ class Target(TypedDict):
     """What the repair of a finding has to protect."""
 
     is_key: bool
+    #: Whether it is computed from the rows of another table.
+    is_recomputed: bool
     column: str | None
     increment: int | None
     #: After a check before an insert: `duplicate`, `conflict` or `same_value`.

@@ -14,7 +14,7 @@ mod masks;
 mod value;
 
 pub(super) use difference::{Contrast, Difference, absence};
-pub(super) use value::clipped;
+pub(super) use value::{clipped, parse_time};
 
 use super::outcome::{Execution, Outcome, Role, Values, WrittenRow};
 use crate::{
@@ -194,9 +194,22 @@ impl<'a> Comparison<'a> {
         }
 
         differences.dedup_by(|one, other| one.text == other.text);
+        self.drop_inherited(&mut differences);
         // A wrong value says more about its cause than a wrong number of rows does.
         differences.order_by_key(|it| (it.is_of_answer(), it.fields.is_empty()));
         differences
+    }
+
+    /// A foreign key is compared by the contents of its new row, so it repeats that row's difference.
+    fn drop_inherited(&self, differences: &mut Vec<Difference>) {
+        let own = differences.iter().filter(|it| !it.is_of_references && !it.fields.is_empty());
+        let changed: BTreeSet<&str> = own.map(|it| it.source).collect();
+        differences.retain(|difference| {
+            let mut references =
+                difference.fields.iter().map(|it| self.reference_of(difference.source, it));
+            !difference.is_of_references
+                || references.any(|it| it.is_none_or(|it| !changed.contains(it.parent.as_str())))
+        });
     }
 
     /// Returns the index of the candidate that is most likely another version of an item.

@@ -10,6 +10,8 @@
 
 mod crossings;
 mod patterns;
+mod recomputation;
+mod repairs;
 mod steps;
 
 pub(crate) use patterns::Pattern;
@@ -20,9 +22,10 @@ use super::{
     outcome::{Access, Answer, Execution, Outcome, WrittenRow},
 };
 use crate::{
-    base::ids::OpId,
+    base::{ids::OpId, symbol::Symbol},
     engine::observe::trace::finding::{Account, AccountStep},
 };
+use std::collections::BTreeSet;
 
 /// How a finding begins if its accesses fit no pattern.
 const NO_PATTERN: &str = "race of no known pattern";
@@ -37,6 +40,8 @@ pub(crate) struct Explanation {
     /// In the order of time.
     pub(crate) steps: Vec<Step>,
     pub(crate) target: Target,
+    /// The lines of an application that its steps are at, each with a store that it uses there.
+    lines: BTreeSet<(Symbol, Symbol)>,
 }
 
 /// What a repair has to protect.
@@ -44,6 +49,8 @@ pub(crate) struct Explanation {
 pub(crate) struct Target {
     /// Whether it is a key of Redis or of a cache, instead of a row.
     pub(crate) is_key: bool,
+    /// Whether it is computed from the rows of another table.
+    pub(crate) is_recomputed: bool,
     pub(crate) column: Option<String>,
     /// The amount that the losing actor has meant to add to that column.
     pub(crate) increment: Option<i64>,
@@ -136,7 +143,14 @@ pub(super) fn explain(
         | Symptom::RepeatedWrite { sentence, .. }
         | Symptom::RepeatedCall { sentence, .. } => (sentence, Vec::new()),
     };
+    let mut lines = BTreeSet::new();
+    for access in &diagnosis.accesses {
+        if let Some(place) = access.began.place {
+            lines.extend(access.began.stores.iter().map(|store| (place, *store)));
+        }
+    }
     Explanation {
+        lines,
         pattern: diagnosis.pattern,
         headline: format!("{}: {first}", diagnosis.pattern.map_or(NO_PATTERN, Pattern::name)),
         further,
@@ -216,6 +230,14 @@ impl Explanation {
     /// Returns the usual repair, in terms of SQL or of Redis.
     pub(crate) fn repair(&self) -> Option<String> {
         self.pattern.map(|pattern| pattern.repair(&self.target))
+    }
+
+    /// Returns whether both have one pattern in the same lines, which other actors may have reached.
+    pub(crate) fn has_code_of(&self, other: &Self) -> bool {
+        self.pattern.is_some()
+            && self.pattern == other.pattern
+            && !self.lines.is_empty()
+            && self.lines == other.lines
     }
 
     /// Returns it as the reports of a run tell it.

@@ -78,7 +78,11 @@ pub(super) fn all(
                 continue;
             }
             let page = save_page(&plan, &run, &finding.case, index + 1, arguments);
-            let page = page.map_err(|error| environment.usage_error(&error))?;
+            // The finding is complete without its page.
+            let page = page.unwrap_or_else(|error| {
+                environment.eprint(&format!("warning: {error}\n"));
+                None
+            });
             reruns.push((finding.case.clone(), Rc::new(Rerun { run, page })));
         }
         finding.rerun = Some(Rc::clone(&reruns[index].1));
@@ -196,6 +200,7 @@ impl Finding {
             let target = &it.target;
             json!({
                 "is_key": target.is_key,
+                "is_recomputed": target.is_recomputed,
                 "column": target.column,
                 "increment": target.increment,
                 "insertion": target.insertion.map(Insertion::name),

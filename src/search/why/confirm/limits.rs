@@ -107,6 +107,7 @@ impl Confirmer {
 
         let failing = experimenter.failing;
         let runs = [Variation::new(failing.captured.run.seed, &sets)];
+        // One run that does not end must leave most of the budget to the tests after it.
         let events_max = event_limit(self.unchanged.events_max * FACTOR)
             .min(experimenter.remaining_events() / 4);
         let mut is_finished = false;
@@ -206,6 +207,7 @@ impl StressTest<'_> {
         let growth = if self.stress.is_factor() { level } else { 1 };
         let events_max = event_limit(self.events * growth).min(experimenter.remaining_events());
         let share = experimenter.percent_of_budget(self.stress.share());
+        // The next level needs some of the budget too.
         let mut cost_left = share.min(experimenter.remaining() / 2);
 
         let expects_successes = experimenter.original.completed > 0;

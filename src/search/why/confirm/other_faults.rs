@@ -28,12 +28,15 @@ use crate::{
 };
 use std::ops::ControlFlow;
 
-/// The number of runs with other faults that a fix must pass, and the most that are tried.
+/// The number of runs with other faults that a fix must pass. Fewer would often miss even a
+/// frequent failure.
 const RUNS_MIN: u64 = 10;
+/// The most that are tried, so that a large budget goes to other candidates too.
 const RUNS_MAX: u64 = 5_000;
 /// A failure is frequent if one in this many runs has it.
 const RUNS_PER_FAILURE_MAX: u64 = 10;
-/// The percentages of the budget for one change's runs with varied faults and with chaos.
+/// The percentages of the budget for one change's runs with varied faults and with chaos. Varied
+/// faults get more, because they are likelier to bring the failure back.
 const VARIED_SHARE: u64 = 15;
 const CHAOS_SHARE: u64 = 6;
 /// The budget, in runs, that pays for one variation, and for one run with chaos.
@@ -58,9 +61,11 @@ struct Trial<'a> {
 impl<'a> Trial<'a> {
     fn new(experimenter: &Experimenter<'a>, percent: u64) -> Self {
         let wanted = experimenter.percent_of_budget(percent);
+        // Some runs have no verdict, so the minimum is paid for twice.
         let wanted = wanted.max(2 * RUNS_MIN * experimenter.original.cost);
         let cost_left = wanted.min(experimenter.remaining());
         let property = &experimenter.failing.target.property;
+        // Once it has passed, it takes at most a third of the rest, because further tests follow.
         let reserve = cost_left.saturating_sub(experimenter.remaining() / 3);
         Self { property, cost_left, reserve, passed: 0, failure: None }
     }

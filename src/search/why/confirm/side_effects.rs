@@ -168,6 +168,7 @@ impl Confirmer {
                 && self.handlers.contains(&code.handler_of(*action).name)
         };
         let steps: Vec<usize> = (0..code.actions.len()).filter(is_step).collect();
+        // The stalls of one fix must leave most of the budget to the other fixes.
         let affordable =
             experimenter.percent_of_budget(STALL_SHARE).min(experimenter.remaining() / 4)
                 / experimenter.original.cost

@@ -70,6 +70,72 @@ def test_the_next_number(race, db):
     race(issue, crashes="off")
 
 
+def voting(db, lock):
+    db.execute("""
+        CREATE TABLE tally (id int PRIMARY KEY, total int, voters int);
+        CREATE TABLE vote (voter int PRIMARY KEY, score int);
+        INSERT INTO tally VALUES (1, 7, 2);
+        INSERT INTO vote VALUES (1, 3), (2, 4)""")
+
+    def rate(voter, score):
+        with db.transaction():
+            db.execute(f"SELECT * FROM tally WHERE id = 1 {lock}")
+            db.execute(
+                "INSERT INTO vote VALUES (%s, %s) ON CONFLICT (voter) DO UPDATE SET score = %s",
+                [voter, score, score],
+            )
+            sums = db.execute("SELECT sum(score), count(*) FROM vote").fetchone()
+            db.execute("UPDATE tally SET total = %s, voters = %s WHERE id = 1", sums)
+
+    return lambda: rate(1, 5), lambda: rate(3, 1)
+
+
+def test_a_stored_sum(race, db):
+    """Violation | lost update: tally | reads vote: sum | that stores the result | not stale save"""
+    race(*voting(db, lock=""), crashes="off")
+
+
+def test_a_stored_sum_whose_row_is_locked_first(race, db):
+    """passed | not warning"""
+    race(*voting(db, lock="FOR UPDATE"), crashes="off")
+
+
+def inviting(db, constraint=""):
+    db.execute(f"CREATE TABLE invite (id serial, at timestamptz, host int, guest int {constraint})")
+
+    def invite(host, guest):
+        query = "SELECT 1 FROM invite WHERE host = %s AND guest = %s"
+        is_invited = db.execute(query, [guest, host]).rowcount
+        if not is_invited and not db.execute(query, [host, guest]).rowcount:
+            db.execute("INSERT INTO invite VALUES (DEFAULT, now(), %s, %s)", [host, guest])
+
+    return lambda: invite(1, 2), lambda: invite(2, 1)
+
+
+def test_a_check_for_another_row_than_the_new_one(race, db):
+    """Violation | write skew: invite | not add a unique constraint"""
+    actors = inviting(db)
+    race(*actors, once=actors, crashes="off")
+
+
+def test_one_race_of_two_actors_is_told_once(race, db):
+    """Violation | lambda1 #2 inserts invite: guest 2, host 1 | not lambda2 #2 fails | not VALUES"""
+    race(*inviting(db, ", UNIQUE (host, guest)"), crashes="off")
+
+
+def test_a_reference_repeats_no_difference(race, db):
+    """Violation | ticket.number | not stub.ticket"""
+    db.execute("CREATE TABLE ticket (id serial PRIMARY KEY, number int)")
+    db.execute("CREATE TABLE stub (id serial PRIMARY KEY, ticket int REFERENCES ticket)")
+
+    def issue():
+        (count,) = db.execute("SELECT count(*) FROM ticket").fetchone()
+        new = db.execute("INSERT INTO ticket (number) VALUES (%s) RETURNING id", [count])
+        db.execute("INSERT INTO stub (ticket) VALUES (%s)", new.fetchone())
+
+    race(issue, crashes="off")
+
+
 def test_a_crash_warns_in_the_summary(race, db):
     """passed | warning half-done request: owners has 0 new rows | add #1 crashes"""
     db.execute("CREATE TABLE teams (n int); CREATE TABLE owners (n int)")

@@ -29,6 +29,8 @@ pub(crate) struct Difference {
     pub(super) kind: Kind,
     /// The differing columns or fields. It is empty if a whole item is extra or missing.
     pub(in super::super) fields: Vec<String>,
+    /// Whether all of these are foreign keys, which name a new row in both outcomes.
+    pub(super) is_of_references: bool,
     /// Whether the outcome has a whole item too often.
     pub(in super::super) is_surplus: bool,
     /// A clause, such as `in accounts (id 1), balance is -20 instead of 40`.
@@ -104,6 +106,11 @@ pub(super) fn differing_fields(one: Option<&Compared>, other: Option<&Compared>)
     fields.into_iter().filter(|field| one.get(*field) != other.get(*field)).cloned().collect()
 }
 
+fn are_references(fields: &[String], values: Option<&Compared>) -> bool {
+    values
+        .is_some_and(|values| fields.iter().all(|it| matches!(values.get(it), Some(Value::Row(_)))))
+}
+
 fn shown(values: &Compared, field: &str) -> String {
     values.get(field).map_or_else(|| absence(values, field).to_owned(), Value::to_string)
 }
@@ -171,7 +178,17 @@ impl Comparison<'_> {
 
         let kind = item.part.kind.clone();
         let signals = item.part.signals.clone();
-        Difference { source, kind, fields, is_surplus: false, text, contrasts, signals }
+        let is_of_references = are_references(&fields, found) && are_references(&fields, expected);
+        Difference {
+            source,
+            kind,
+            fields,
+            is_of_references,
+            is_surplus: false,
+            text,
+            contrasts,
+            signals,
+        }
     }
 
     /// Describes a row or an effect that the outcome, whose items are `all`, has too often or too seldom.
@@ -188,7 +205,8 @@ impl Comparison<'_> {
 
         let (text, contrast) = match item.part.kind {
             Kind::Effect => {
-                let (subject, times) = (described(source), plural(count, "time"));
+                let subject = described(source);
+                let times = plural(count, "time");
                 let text = format!("{subject} occurs {times} instead of {expected}");
                 (text, Contrast::new(subject, "occurs", &times, &plural(expected, "time")))
             }
@@ -212,6 +230,7 @@ impl Comparison<'_> {
             source,
             kind: item.part.kind.clone(),
             fields: Vec::new(),
+            is_of_references: false,
             is_surplus: expected < count,
             text,
             contrasts: vec![contrast],

@@ -251,7 +251,7 @@ impl Comparison<'_> {
         compared
     }
 
-    fn reference_of(&self, table: &str, column: &str) -> Option<&ColumnReference> {
+    pub(super) fn reference_of(&self, table: &str, column: &str) -> Option<&ColumnReference> {
         self.references.iter().find(|it| it.table.as_str() == table && it.column.as_str() == column)
     }
 

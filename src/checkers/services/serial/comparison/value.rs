@@ -66,7 +66,7 @@ impl PartialEq for ClockTime {
 
 /// Reads an ISO time, or a Unix time of this era in seconds, milliseconds, microseconds or
 /// nanoseconds. Returns the microseconds since the epoch.
-pub(super) fn parse_time(text: &str) -> Option<i64> {
+pub(in super::super) fn parse_time(text: &str) -> Option<i64> {
     let text = text.trim_matches('"');
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {

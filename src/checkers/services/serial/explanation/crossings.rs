@@ -84,13 +84,28 @@ impl<'a> Scene<'a> {
             self.concerns(read) && self.may_touch_row(read) && self.may_touch_row(rival);
         let acts_last = act.is_some_and(|act| rival.signal.at <= act.signal.at);
         let overwrites = act.is_some_and(|act| act.may_meet(rival));
-        [is_of_culprit, acts_on_source, reads_source, acts_last, overwrites, act.is_some()]
+        [
+            is_of_culprit,
+            acts_on_source,
+            self.stores_result_of(*crossing),
+            reads_source,
+            acts_last,
+            overwrites,
+            act.is_some(),
+            self.would_find(read, rival),
+        ]
+    }
+
+    /// Returns whether a read selects the row of a write. Of several checks, that one has failed.
+    fn would_find(&self, read: &Access, write: &Access) -> bool {
+        self.version_of(write).is_some_and(|version| version.is_selected_by(read))
     }
 
     /// Returns the rival's own read that has missed this write of the first execution.
     pub(super) fn counter_read(&self, rival: &Access, write: &Access) -> Option<&'a Access> {
-        let mut own = self.outcome.accesses_of(rival.execution);
-        own.rfind(|read| misses(read, write) && read.signal.at <= rival.started_at)
+        let own = self.outcome.accesses_of(rival.execution);
+        let reads = own.filter(|read| misses(read, write) && read.signal.at <= rival.started_at);
+        reads.max_by_key(|read| self.would_find(read, write))
     }
 
     /// Returns the last read with which the writer of a store has looked at it.

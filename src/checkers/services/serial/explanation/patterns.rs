@@ -1,6 +1,4 @@
-//! The usual patterns of races: how each shows in the accesses, and how it is usually repaired.
-//!
-//! A pattern is inferred from the accesses of one run, so its repair is only the usual one.
+//! The usual patterns of races, and how each shows in the accesses of one run.
 
 use super::{
     Access, Insertion, Scene, Target,
@@ -67,57 +65,6 @@ impl Pattern {
             Self::SkippedAtLock => "work skipped at a busy lock",
             Self::HalfDone => "half-done request",
             Self::RepeatedAfterCrash => "effect repeated after a crash",
-        }
-    }
-
-    pub(super) fn repair(self, target: &Target) -> String {
-        const LOCK: &str = "read with FOR UPDATE in a transaction";
-        match (self, &target.column, target.increment) {
-            (Self::LostUpdate | Self::StaleCheck | Self::EffectTwice, ..) if target.is_key => {
-                "use one atomic command, such as INCR or SET NX, or WATCH the key".to_owned()
-            }
-            (Self::LostUpdate, Some(column), Some(increment)) => {
-                let sign = if increment < 0 { '-' } else { '+' };
-                format!("{LOCK}, or write {column} = {column} {sign} {}", increment.abs())
-            }
-            (Self::LostUpdate, ..) => LOCK.to_owned(),
-            (Self::StaleSave, ..) => format!("write only the columns that change, or {LOCK}"),
-            (Self::StaleCheck, ..) => format!("{LOCK}, or put the check into the UPDATE's WHERE"),
-            (Self::CheckBeforeInsert, ..) => insertion_repair(target.insertion).to_owned(),
-            (Self::WriteSkew, ..) => "lock the rows that the check reads, or their parent, with \
-                                      FOR UPDATE; or use SERIALIZABLE and retry"
-                .to_owned(),
-            (Self::UpdateOfDeletedRow, ..) => format!("{LOCK}, and handle a missing row"),
-            (Self::EffectBeforeCommit, ..) => {
-                "send it after the commit, or through an outbox".to_owned()
-            }
-            (Self::EffectTwice, ..) => "claim the work first with a conditional UPDATE, and go on \
-                                        only if that has changed a row"
-                .to_owned(),
-            (Self::Deadlock, ..) => "lock the rows in the same order everywhere".to_owned(),
-            (Self::SerializationFailure, ..) => "run the whole transaction again".to_owned(),
-            (Self::SkippedAtLock, ..) => {
-                "wait for the lock, or answer that it was busy, as with 409".to_owned()
-            }
-            (Self::RepeatedAfterCrash, ..) => {
-                "pass an idempotency key that is the same in each attempt".to_owned()
-            }
-            (Self::HalfDone, ..) => {
-                "write in one transaction, and let a job that is retried do the rest".to_owned()
-            }
-        }
-    }
-}
-
-const fn insertion_repair(insertion: Option<Insertion>) -> &'static str {
-    match insertion {
-        None | Some(Insertion::Duplicate) => "add a unique constraint, and insert with ON CONFLICT",
-        Some(Insertion::Conflict) => {
-            "handle the conflict with the unique constraint: insert with ON CONFLICT DO UPDATE, or \
-             go on with the other actor's row"
-        }
-        Some(Insertion::SameValue) => {
-            "lock a parent row with FOR UPDATE before the read, or take the value from a sequence"
         }
     }
 }
@@ -309,11 +256,16 @@ impl<'a> Scene<'a> {
         };
         let overwrite = act.filter(is_overwrite).or_else(|| own.find(is_overwrite));
         let counter_read = act.and_then(|act| self.counter_read(rival, act));
+        let is_recomputed = self.stores_result_of(crossing);
 
         let mut accesses = vec![read, rival];
         accesses.extend(act.into_iter().chain(overwrite).chain(self.failed));
-        accesses.extend(counter_read.or_else(|| self.read_before(rival)));
         let mut of_rival = self.outcome.accesses_of(rival.execution);
+        if is_recomputed {
+            accesses.extend(of_rival.clone().rfind(|it| it.began.shape == read.began.shape));
+        } else {
+            accesses.extend(counter_read.or_else(|| self.read_before(rival)));
+        }
         // Only the commit explains why a later read has missed the write.
         if rival.signal.at < read.signal.at {
             accesses.extend(of_rival.clone().find(|it| Some(it.signal) == rival.commit));
@@ -322,9 +274,13 @@ impl<'a> Scene<'a> {
             of_rival.rfind(|it| self.concerns(it) && !it.is_lookup() && self.may_touch_row(it)),
         );
 
-        let mut target = Target { is_key: read.began.item.is_some(), ..Target::default() };
+        let is_key = read.began.item.is_some();
+        let mut target = Target { is_key, is_recomputed, ..Target::default() };
+        if is_recomputed {
+            return Diagnosis { pattern: Some(Pattern::LostUpdate), accesses, target };
+        }
         let pattern = self.pattern_of(crossing, overwrite, counter_read.is_some());
-        if pattern == Some(Pattern::LostUpdate) && !target.is_key {
+        if pattern == Some(Pattern::LostUpdate) && !is_key {
             target.column = self.columns.first().filter(|it| root_of(it) == it.as_str()).cloned();
             target.increment = overwrite.and_then(|write| self.increment(read, write));
         }
@@ -389,7 +345,11 @@ impl<'a> Scene<'a> {
             return Some(Pattern::UpdateOfDeletedRow);
         }
         let returns_to_table = overwrite.is_some() || act.is_none_or(|act| act.may_meet(rival));
-        if has_inserted && has_found_nothing(read) && returns_to_table {
+        // No constraint helps an actor that looks for one row, and then inserts another.
+        let inserts_other_row = own
+            .is_some_and(|own| own.is_insertion() && !own.is_selected_by(read))
+            && rivals.is_some_and(|rivals| rivals.is_selected_by(read));
+        if has_inserted && has_found_nothing(read) && returns_to_table && !inserts_other_row {
             return Some(Pattern::CheckBeforeInsert);
         }
 

@@ -6,12 +6,17 @@
 
 use super::{Access, Scene};
 use crate::{
-    base::{order::Order as _, symbol::Symbol, text::plural::plural},
+    base::{
+        fields::{Fields, Scalar},
+        order::Order as _,
+        symbol::Symbol,
+        text::plural::plural,
+    },
     blueprint::{events::EventKind, schedule::COUNTED},
     checkers::{
         prelude::*,
         serial::{
-            comparison::{absence, clipped},
+            comparison::{absence, clipped, parse_time},
             outcome::{Effect, Execution, Values, WrittenRow},
         },
     },
@@ -73,6 +78,12 @@ impl<'a> Version<'a> {
     pub(super) fn is_deletion(self) -> bool {
         self.after().is_none()
     }
+
+    /// Returns whether the row meets the plain equalities of a read, before or after this write.
+    pub(super) fn is_selected_by(self, read: &Access) -> bool {
+        let columns: Vec<Symbol> = read.began.fixed.iter().map(|(column, _)| column).collect();
+        self.before().into_iter().chain(self.after()).any(|row| read.may_select(row, &columns))
+    }
 }
 
 /// Returns the column of a name that may continue with the path of a JSON value.
@@ -86,6 +97,13 @@ impl Step {
         let place = self.place.as_ref().map(|place| format!(" [{place}]")).unwrap_or_default();
         format!("{} {}", self.verb, self.object).trim_end().to_owned() + &place
     }
+}
+
+/// Returns whether a row is the result of `SELECT 1`, by PostgreSQL's label or by Django's.
+fn is_test_of_existence(row: &Fields) -> bool {
+    row.iter().all(|(label, value)| {
+        ["?column?", "a"].contains(&label.as_str()) && value == Scalar::Int(1)
+    })
 }
 
 fn listed(values: impl Iterator<Item = (impl Display, String)>) -> String {
@@ -139,7 +157,7 @@ impl<'a> Scene<'a> {
             Some(index) if 1 < namesakes.len() => format!("{name} ({})", index + 1),
             _ => name,
         };
-        let (node, request) = (execution.node, execution.request);
+        let Execution { node, request, .. } = *execution;
         Step { actor, verb: verb.to_owned(), object, place: None, signal, node, request }
     }
 
@@ -178,6 +196,9 @@ impl<'a> Scene<'a> {
             (None, None) => {
                 let present = VERBS.iter().find(|(own, _)| *own == past);
                 let verb = present.map_or(past, |(_, present)| present);
+                // An application's error names what matters, and its line leads to the statement.
+                let is_brief = place.is_some() && access.sqlstate().is_some();
+                let statement = if is_brief { clipped(statement) } else { statement.to_owned() };
                 let object = format!("{statement}{}", result_of(access));
                 return Step { place, ..self.step(execution, access.signal, verb, object) };
             }
@@ -229,7 +250,7 @@ impl<'a> Scene<'a> {
         columns.dedup();
         let telling = columns.iter().filter_map(|it| Some((it, self.value_read(read, it)?)));
         let mut values = listed(telling);
-        if values.is_empty() {
+        if values.is_empty() && !is_test_of_existence(&ended.first) {
             values = listed(ended.first.iter().map(|(name, value)| (name, value.to_string())));
         }
         let found = match ended.rows {
@@ -250,6 +271,22 @@ impl<'a> Scene<'a> {
         value.or_else(|| (was_null && is_selected).then(|| "NULL".to_owned()))
     }
 
+    /// Lists the columns of a new row: first those by which an actor has looked for one, and last
+    /// those that are usually generated. An error is explained without masks, which would say so.
+    fn inserted_columns<'v>(&self, table: &str, values: &'v Values) -> Vec<&'v str> {
+        let key = self.comparison.key_columns(table);
+        let reads = self.outcome.accesses.iter().filter(|it| it.is_lookup() && it.uses(table));
+        let mut columns: Vec<&str> = values.keys().map(String::as_str).collect();
+        columns.retain(|column| !self.comparison.is_masked(table, column));
+        columns.order_by_key(|column| {
+            let name = Symbol::new(column);
+            let is_looked_for = reads.clone().any(|read| read.began.fixed.get(name).is_some());
+            let is_generated = key.contains(&name) || parse_time(&values[*column]).is_some();
+            (!is_looked_for, is_generated)
+        });
+        columns
+    }
+
     /// Returns the verb and the object for a version of a row.
     fn written(&self, version: Version<'_>) -> (&'static str, String) {
         let table = version.table;
@@ -264,8 +301,7 @@ impl<'a> Scene<'a> {
                 ("writes", after)
             }
             (None, Some(after)) => {
-                let plain = after.keys().filter(|it| !self.comparison.is_masked(table, it));
-                columns.extend(plain.map(String::as_str));
+                columns.extend(self.inserted_columns(table, after));
                 ("inserts", after)
             }
             (Some(before), None) => {

@@ -20,8 +20,9 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// The number of differences that a witness gives in its one sentence, and a finding in a line each.
+/// The number of differences that a witness gives. More would make its one sentence unreadable.
 const DIFFERENCES_MAX: usize = 3;
+/// The number that a finding gives, in a line each. More would push its story off the screen.
 const CONTRASTS_MAX: usize = 5;
 /// The number of events that a witness cites.
 const CITED_MAX: usize = 4;

@@ -1,0 +1,62 @@
+//! The usual repair of each pattern, in terms of SQL or of Redis.
+//!
+//! A pattern is inferred from the accesses of one run, so its repair is only the usual one.
+
+use super::{Insertion, Pattern, Target};
+
+impl Pattern {
+    pub(super) fn repair(self, target: &Target) -> String {
+        const LOCK: &str = "read with FOR UPDATE in a transaction";
+        match (self, &target.column, target.increment) {
+            (Self::LostUpdate | Self::StaleCheck | Self::EffectTwice, ..) if target.is_key => {
+                "use one atomic command, such as INCR or SET NX, or WATCH the key".to_owned()
+            }
+            (Self::LostUpdate, ..) if target.is_recomputed => {
+                "begin the transaction by locking the row that stores the result, with FOR UPDATE"
+                    .to_owned()
+            }
+            (Self::LostUpdate, Some(column), Some(increment)) => {
+                let sign = if increment < 0 { '-' } else { '+' };
+                format!("{LOCK}, or write {column} = {column} {sign} {}", increment.abs())
+            }
+            (Self::LostUpdate, ..) => LOCK.to_owned(),
+            (Self::StaleSave, ..) => format!("write only the columns that change, or {LOCK}"),
+            (Self::StaleCheck, ..) => format!("{LOCK}, or put the check into the UPDATE's WHERE"),
+            (Self::CheckBeforeInsert, ..) => insertion_repair(target.insertion).to_owned(),
+            (Self::WriteSkew, ..) => "lock the rows that the check reads, or their parent, with \
+                                      FOR UPDATE; or use SERIALIZABLE and retry"
+                .to_owned(),
+            (Self::UpdateOfDeletedRow, ..) => format!("{LOCK}, and handle a missing row"),
+            (Self::EffectBeforeCommit, ..) => {
+                "send it after the commit, or through an outbox".to_owned()
+            }
+            (Self::EffectTwice, ..) => "claim the work first with a conditional UPDATE, and go on \
+                                        only if that has changed a row"
+                .to_owned(),
+            (Self::Deadlock, ..) => "lock the rows in the same order everywhere".to_owned(),
+            (Self::SerializationFailure, ..) => "run the whole transaction again".to_owned(),
+            (Self::SkippedAtLock, ..) => {
+                "wait for the lock, or answer that it was busy, as with 409".to_owned()
+            }
+            (Self::RepeatedAfterCrash, ..) => {
+                "pass an idempotency key that is the same in each attempt".to_owned()
+            }
+            (Self::HalfDone, ..) => {
+                "write in one transaction, and let a job that is retried do the rest".to_owned()
+            }
+        }
+    }
+}
+
+const fn insertion_repair(insertion: Option<Insertion>) -> &'static str {
+    match insertion {
+        None | Some(Insertion::Duplicate) => "add a unique constraint, and insert with ON CONFLICT",
+        Some(Insertion::Conflict) => {
+            "handle the conflict with the unique constraint: insert with ON CONFLICT DO UPDATE, or \
+             go on with the other actor's row"
+        }
+        Some(Insertion::SameValue) => {
+            "lock a parent row with FOR UPDATE before the read, or take the value from a sequence"
+        }
+    }
+}
