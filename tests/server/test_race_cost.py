@@ -66,3 +66,19 @@ def test_a_failure_is_printed_while_the_search_goes_on(racy, environment):  # no
         assert process.wait() == pytest.ExitCode.INTERRUPTED
     assert "found     lost update" in printed
     assert "reads  level 0" in printed
+
+
+def test_the_unreduced_search_tries_more_and_finds_the_same(run, environment, tmp_path):  # noqa: F811
+    (tmp_path / "test_it.py").write_text(LONG_REQUEST.format(RACY).replace("1, 31", "1, 3"))
+    reduced = run(tmp_path, *PLUGINS)
+    environment["SPLITBRAIN_UNREDUCED"] = "1"
+    unreduced = run(tmp_path, *PLUGINS)
+
+    def tried(output):
+        return int(re.search(r"tried (\d+) schedules", output)[1])
+
+    def findings(output):
+        return set(re.findall(r"VIOLATED (.*?) \[serial\]", output))
+
+    assert tried(reduced) < tried(unreduced)
+    assert findings(reduced) == findings(unreduced) != set()

@@ -94,6 +94,31 @@ class Plan(unittest.TestCase):
 
 
 @pytest.mark.parametrize(
+    ("variable", "option"), [("SPLITBRAIN_FAIL_FAST=1", ""), ("", "--failfast")]
+)
+def test_manage_py_can_end_a_search_at_its_first_failure(shell, project, variable, option):
+    command = f"{variable} python manage.py test cases.Buying.test_the_client {option}"
+    output = " ".join(shell(project, command).split())
+    assert "VIOLATED lost update" in output
+    assert int(re.search(r"tried (\d+) schedule", output)[1]) == 1
+
+
+def add_migrations(shell, project, count):
+    shell(project, "python manage.py makemigrations shop --name step")
+    for number in range(2, count + 1):
+        text = MIGRATION.format(previous=f"{number - 1:04}_step")
+        (project / f"shop/migrations/{number:04}_step.py").write_text(text)
+
+
+def test_the_tests_of_one_session_share_fewer_migrations(shell, project):
+    add_migrations(shell, project, 15)
+    command = "python -m pytest -p pytest_splitbrain cases.py -k 'row_lock or the_client'"
+    output = " ".join(shell(project, command).split())
+    assert "1 failed, 1 passed" in output
+    assert "set-up's database came from the cache" in output
+
+
+@pytest.mark.parametrize(
     "command",
     [
         "python manage.py test cases.Buying.test_the_client",
@@ -102,10 +127,7 @@ class Plan(unittest.TestCase):
     ],
 )
 def test_many_migrations_are_cached(shell, project, environment, command):  # noqa: F811
-    shell(project, "python manage.py makemigrations shop --name step")
-    for number in range(2, 32):
-        text = MIGRATION.format(previous=f"{number - 1:04}_step")
-        (project / f"shop/migrations/{number:04}_step.py").write_text(text)
+    add_migrations(shell, project, 31)
     # Like pytest-randomly, it stores another value among pytest's options each time.
     seeding = "import os\ndef pytest_configure(config): config.option.seed = os.urandom(8)"
     (project / "conftest.py").write_text(seeding)

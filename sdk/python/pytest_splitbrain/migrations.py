@@ -30,8 +30,9 @@ def _is_of_project(function: object) -> bool:
     return "-packages/" not in getattr(inspect.getmodule(function), "__file__", "")
 
 
-def can_run_first(item: pytest.Item) -> bool:
-    """The project's fixtures must leave the creation of the database to pytest-django."""
+def can_run_first(item: pytest.Item, tests: int) -> bool:
+    """The project's fixtures must leave the creation of the database to pytest-django. `tests` is
+    the number of tests with `race` in this session, which would share the migrated database."""
     if not has_django(item) or item.config.getoption("nomigrations"):
         return False
 
@@ -50,7 +51,7 @@ def can_run_first(item: pytest.Item) -> bool:
 
     applications = sys.modules["django.apps"].apps.get_app_configs()
     files = [file for one in applications for file in Path(one.path).glob("migrations/[0-9]*.py")]
-    return len(files) >= search.CACHED_MIGRATIONS_MIN
+    return len(files) * tests >= search.CACHED_MIGRATIONS_MIN
 
 
 def digest_of_options(config: pytest.Config) -> str:

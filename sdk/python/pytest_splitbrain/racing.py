@@ -107,7 +107,7 @@ def _describe(item: pytest.Item) -> exchange.Description:
         names=item.listnames()[len(module.listchain()) - 1 :],
         commands=item.config.getini("splitbrain_commands"),
         has_django=migrations.has_django(item),
-        migrates_first=migrations.can_run_first(item),
+        migrates_first=migrations.can_run_first(item, sum(map(is_racing, item.session.items))),
     )
 
 

@@ -25,7 +25,8 @@ from .command import FailureKind, Result
 from .reports import Finding
 
 BUDGET_DEFAULT = 1000
-#: With fewer migrations, a second import of the project costs more than their cache saves.
+#: If the tests apply fewer migrations in all, a second import of the project costs more than their
+#: cache saves.
 CACHED_MIGRATIONS_MIN = 30
 
 _PROGRAM = Path(__file__).resolve().parents[1] / "race/__main__.py"
