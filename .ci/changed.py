@@ -74,7 +74,11 @@ def parts_of_file(path: str) -> set[str] | None:
     own = parts_of_test_file(path)
     if prefix is None:
         return own
-    return set(table[prefix]) | (own or set())
+    needed = set(table[prefix]) | (own or set())
+    # A private type can change the public API too, through the traits that it implements.
+    if path.startswith("src/") and path.endswith(".rs"):
+        needed.add("compatibility")
+    return needed
 
 
 def select(files: Sequence[str]) -> dict[str, list[str]]:

@@ -23,6 +23,10 @@ class Selection(unittest.TestCase):
         self.assertNotIn("server", parts("src/sql/store/locks.rs"))
         self.assertIn("server", parts("src/sql/server/session.rs"))
 
+    def test_any_source_of_the_library_needs_the_check_of_its_api(self):
+        self.assertIn("compatibility", parts("src/report/story.rs"))
+        self.assertNotIn("compatibility", parts("src/report/page/main.js"))
+
     def test_several_files_need_the_parts_of_each(self):
         files = ["book/src/hunting.md", "src/protocols/raft/log.rs"]
         self.assertEqual(parts(*files), parts(files[0]) | parts(files[1]))
