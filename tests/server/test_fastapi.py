@@ -23,7 +23,7 @@ def test_the_recipe_charges_twice(recipe):
     assert violated(report) == {"rules.charged_once"}
     seed = report["failures"][0]["smallest_seed"]
     story = recipe("run", f"shop.ron@{seed}", "--chaos=aimed", program="sim.py", code=1)
-    assert story.count("[billing.py:34] → nil") == 2, story
+    assert (story.count("ran GET order-1 [billing.py:34]"), story.count("→ nil")) == (2, 2), story
 
 
 def test_the_repair_holds_on_any_number_of_threads(recipe):
