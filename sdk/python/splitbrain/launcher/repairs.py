@@ -86,8 +86,8 @@ def repair_of(finding: Finding, mapper: MapperName | None) -> str | None:
         return finding.get("repair")
 
     words = _WORDS[mapper]
-    if (insertion := target["insertion"]) in words.insertions:
-        return words.insertions[insertion]
+    if (insertion := target["insertion"]) is not None:
+        return words.insertions.get(insertion, finding.get("repair"))
     if pattern in words.patterns:
         return words.patterns[pattern].format(lock=words.lock)
     if pattern != "lost update":

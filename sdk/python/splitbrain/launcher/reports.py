@@ -85,7 +85,7 @@ class Target(TypedDict):
     is_recomputed: bool
     column: str | None
     increment: int | None
-    #: After a check before an insert: `duplicate`, `conflict` or `same_value`.
+    #: After a check before an insert: `duplicate`, `conflict`, `other_answer` or `same_value`.
     insertion: str | None
 
 

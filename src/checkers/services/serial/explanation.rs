@@ -64,6 +64,8 @@ pub(crate) enum Insertion {
     Duplicate,
     /// A unique constraint has stopped it, and the actor does not cope with that.
     Conflict,
+    /// The actor goes on with the other row, but answers otherwise than if its check had found it.
+    OtherAnswer,
     /// Both rows are wanted, but each needs a value of its own, such as the next number.
     SameValue,
 }
@@ -73,6 +75,7 @@ impl Insertion {
         match self {
             Self::Duplicate => "duplicate",
             Self::Conflict => "conflict",
+            Self::OtherAnswer => "other_answer",
             Self::SameValue => "same_value",
         }
     }

@@ -119,19 +119,33 @@ def test_a_check_for_another_row_than_the_new_one(race, db):
 
 
 def test_one_race_of_two_actors_is_told_once(race, db):
-    """Violation | lambda1 #2 inserts invite: guest 2, host 1 | not lambda2 #2 fails | not VALUES"""
+    """Violation | lambda1 #2 inserts invite: guest 2, host 1 | not lambda2 #1 fails"""
     race(*inviting(db, ", UNIQUE (host, guest)"), crashes="off")
 
 
+def test_a_handled_conflict_with_another_answer(race, db):
+    """Violation | check before an insert | answer as if the check had found it"""
+    db.execute("CREATE TABLE member (id int PRIMARY KEY)")
+
+    def join():
+        if db.execute("SELECT FROM member").rowcount:
+            return "known"
+        db.execute("INSERT INTO member VALUES (1) ON CONFLICT DO NOTHING")
+        db.execute("SELECT * FROM member")
+        return "new"
+
+    race(join, crashes="off")
+
+
 def test_a_reference_repeats_no_difference(race, db):
-    """Violation | ticket.number | not stub.ticket"""
+    """Violation | ticket.number | inserts number 0 | not stub.parent"""
     db.execute("CREATE TABLE ticket (id serial PRIMARY KEY, number int)")
-    db.execute("CREATE TABLE stub (id serial PRIMARY KEY, ticket int REFERENCES ticket)")
+    db.execute("CREATE TABLE stub (id serial PRIMARY KEY, parent int REFERENCES ticket)")
 
     def issue():
         (count,) = db.execute("SELECT count(*) FROM ticket").fetchone()
         new = db.execute("INSERT INTO ticket (number) VALUES (%s) RETURNING id", [count])
-        db.execute("INSERT INTO stub (ticket) VALUES (%s)", new.fetchone())
+        db.execute("INSERT INTO stub (parent) VALUES (%s)", new.fetchone())
 
     race(issue, crashes="off")
 

@@ -309,11 +309,23 @@ impl<'a> Scene<'a> {
 
         if !is_of_one_request && inserts_serially(read) && inserts_serially(rival) {
             Insertion::SameValue
+        } else if self.source.is_none()
+            && act.is_some_and(|act| is_stopped(act) && self.looks_again(act))
+        {
+            Insertion::OtherAnswer
         } else if self.failed.or(act).is_some_and(is_stopped) {
             Insertion::Conflict
         } else {
             Insertion::Duplicate
         }
+    }
+
+    /// Returns whether the actor of an insert reads that table afterwards, as `get_or_create` does.
+    fn looks_again(&self, insert: &Access) -> bool {
+        let mut own = self.outcome.accesses_of(insert.execution);
+        own.any(|it| {
+            insert.signal.at <= it.started_at && it.is(AccessKind::Read) && it.may_meet(insert)
+        })
     }
 
     /// `overwrite` is the reader's write to the rival's store, and `is_mutual` tells whether the rival

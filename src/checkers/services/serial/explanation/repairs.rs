@@ -55,6 +55,9 @@ const fn insertion_repair(insertion: Option<Insertion>) -> &'static str {
             "handle the conflict with the unique constraint: insert with ON CONFLICT DO UPDATE, or \
              go on with the other actor's row"
         }
+        Some(Insertion::OtherAnswer) => {
+            "if the insert meets the other actor's row, answer as if the check had found it"
+        }
         Some(Insertion::SameValue) => {
             "lock a parent row with FOR UPDATE before the read, or take the value from a sequence"
         }

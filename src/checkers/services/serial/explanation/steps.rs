@@ -248,7 +248,8 @@ impl<'a> Scene<'a> {
         let mut columns: Vec<&str> =
             self.telling_columns(table.as_str()).into_iter().map(root_of).collect();
         columns.dedup();
-        let telling = columns.iter().filter_map(|it| Some((it, self.value_read(read, it)?)));
+        let telling =
+            columns.iter().filter_map(|it| Some((it, self.value_read(read, table.as_str(), it)?)));
         let mut values = listed(telling);
         if values.is_empty() && !is_test_of_existence(&ended.first) {
             values = listed(ended.first.iter().map(|(name, value)| (name, value.to_string())));
@@ -262,8 +263,9 @@ impl<'a> Scene<'a> {
     }
 
     /// A reply leaves NULL out, so only the row and the statement tell it from an unread column.
-    fn value_read(&self, read: &Access, column: &str) -> Option<String> {
-        let first = self.row.and_then(|row| row.first.as_ref());
+    fn value_read(&self, read: &Access, table: &str, column: &str) -> Option<String> {
+        let row = self.row.filter(|_| self.source == Some(table));
+        let first = row.and_then(|row| row.first.as_ref());
         let was_null = first.is_some_and(|first| first.keys().all(|it| root_of(it) != column));
         let text = read.began.text.as_str();
         let is_selected = text.contains(column) || text.contains('…');
