@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 /// In a run with no more calls than these, each probably matters.
 pub(super) const CALLS_MAX: usize = 6;
-/// The numbers of elections, of different remarks and of different last messages in a slice. Two
+/// The numbers of elections, of different remarks and of different last messages in a slice. A few
 /// show a change or a repetition, and more would crowd out the steps that follow from them.
 const ELECTIONS_MAX: usize = 2;
 const REMARKS_MAX: usize = 3;

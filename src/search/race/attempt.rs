@@ -25,7 +25,7 @@ use crate::{
 /// A hold alone can make any design miss a shorter deadline.
 const DEADLINE_MIN: Duration = Duration::from_secs(1);
 
-/// The result of a lookup in a judgement that is void. It is repeated once the run has been made.
+/// The error for a missing serial run. The case is judged again once that run has been made.
 const NOT_RUN: &str = "this order has not been run";
 
 /// What a judgement still lacks.

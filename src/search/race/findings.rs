@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   the same hold from another state · the same handlers on a shared column ─┬─▶ known
-//!   no new column · the same pattern in the same lines ───────────────────────┘
+//!   no new column · the same pattern, lines and columns ──────────────────────┘
 //! ```
 //!
 //! Other handlers that spoil further columns have a race of their own, even if they share some.

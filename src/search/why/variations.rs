@@ -157,7 +157,7 @@ impl Variator<'_> {
             | TriggerSpec::Inside { nth, .. }
                 if self.aim.is_none() && matches!(timing, Timing::Shifted | Timing::Scattered) =>
             {
-                // As many earlier occurrences as later ones are drawn.
+                // The draws reach about as far beyond the old occurrence as before it.
                 *nth = 1 + self.draw(id, u64::from(*nth).min(OCCURRENCE_MAX) * 2 + 1) as u32;
             }
             _ => {}

@@ -23,7 +23,9 @@ _FRAME = re.compile(r'File "(.*)", line (\d+) in (.*)')
 _SCHEDULER = str(Path(__file__).parents[1] / "app/scheduler.py")
 #: The files that only start the test.
 _RUNNER_FILE = re.compile(r"/(splitbrain/(app|race|adapters)|_pytest|pluggy|unittest)/|^<")
-_NO_PAGE = "none: it could not be written, or values differ between runs, as those of native code"
+_NO_PAGE = (
+    "none: either its file cannot be written, or native code makes values differ between runs"
+)
 
 
 def _paragraph(label: str, text: str) -> str:

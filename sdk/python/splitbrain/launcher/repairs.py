@@ -32,7 +32,7 @@ _DJANGO = _Words(
         "stale save of a whole row": "save(update_fields=[...]) with only the fields that change, "
         "or {lock}",
         "stale check": "{lock}, or put the check into filter(...).update(...) and test its result",
-        "write skew": "lock the rows that the check reads, or their parent, with "
+        "write skew": "let each actor lock the same row before its check, such as a parent, with "
         "select_for_update() in transaction.atomic()",
         "update of a deleted row": "{lock}, and handle DoesNotExist",
         "effect before its commit": "send it from transaction.on_commit()",
@@ -43,7 +43,8 @@ _DJANGO = _Words(
         "do the rest",
     },
     insertions={
-        "duplicate": "add a UniqueConstraint, and call get_or_create()",
+        "duplicate": "add a UniqueConstraint that matches the check, and call get_or_create(); if "
+        "the check is a limit, lock a parent row before it",
         "conflict": "call get_or_create() or update_or_create() with the unique fields as the "
         "lookup, or catch IntegrityError around transaction.atomic()",
         "same_value": "lock a parent row before the read, with select_for_update() in "
@@ -51,14 +52,15 @@ _DJANGO = _Words(
     },
 )
 _SQLALCHEMY = _Words(
-    lock="read with with_for_update()",
+    lock="read using with_for_update()",
     increment="assign Model.{column} {change}",
-    recomputation="begin the transaction by locking the row that stores the result, with "
+    recomputation="begin the transaction by locking the row that stores the result, using "
     "with_for_update()",
     patterns={
         "stale save of a whole row": "assign only the attributes that change, or {lock}",
         "stale check": "{lock}, or put the check into update().where(...) and test its rowcount",
-        "write skew": "lock the rows that the check reads, or their parent, with with_for_update()",
+        "write skew": "let each actor lock the same row before its check, such as a parent, using "
+        "with_for_update()",
         "update of a deleted row": "{lock}, and handle a result of None",
         "effect before its commit": "send it after session.commit()",
         "effect done twice": "claim the work first with update().where(...), and go on only if its "
@@ -68,11 +70,12 @@ _SQLALCHEMY = _Words(
         "rest",
     },
     insertions={
-        "duplicate": "add a UniqueConstraint, and use insert().on_conflict_do_nothing() or "
-        "on_conflict_do_update()",
+        "duplicate": "add a UniqueConstraint that matches the check, and use "
+        "insert().on_conflict_do_nothing() or on_conflict_do_update(); if the check is a limit, "
+        "lock a parent row before it",
         "conflict": "use insert().on_conflict_do_nothing() or on_conflict_do_update(), or catch "
         "IntegrityError and read the row again",
-        "same_value": "lock a parent row before the read, with with_for_update(), or take the "
+        "same_value": "lock a parent row before the read, using with_for_update(), or take the "
         "value from a Sequence",
     },
 )

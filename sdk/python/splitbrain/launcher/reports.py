@@ -81,7 +81,7 @@ class Target(TypedDict):
     """What the repair of a finding has to protect."""
 
     is_key: bool
-    #: Whether it is computed from the rows of another table.
+    #: Whether it is computed from the rows of another table. An earlier splitbrain omits it.
     is_recomputed: bool
     column: str | None
     increment: int | None

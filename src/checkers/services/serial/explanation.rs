@@ -40,8 +40,17 @@ pub(crate) struct Explanation {
     /// In the order of time.
     pub(crate) steps: Vec<Step>,
     pub(crate) target: Target,
-    /// The lines of an application that its steps are at, each with a store that it uses there.
+    site: Site,
+}
+
+/// Where in an application a race is, whichever actors have reached it.
+#[derive(Clone, Debug, PartialEq)]
+struct Site {
+    /// The lines of its steps, each with a store that it uses there. A model has none.
     lines: BTreeSet<(Symbol, Symbol)>,
+    /// Those of the scene. Shared code, such as one `commit()`, can have a race for each column.
+    source: Option<&'static str>,
+    columns: Vec<String>,
 }
 
 /// What a repair has to protect.
@@ -146,14 +155,8 @@ pub(super) fn explain(
         | Symptom::RepeatedWrite { sentence, .. }
         | Symptom::RepeatedCall { sentence, .. } => (sentence, Vec::new()),
     };
-    let mut lines = BTreeSet::new();
-    for access in &diagnosis.accesses {
-        if let Some(place) = access.began.place {
-            lines.extend(access.began.stores.iter().map(|store| (place, *store)));
-        }
-    }
     Explanation {
-        lines,
+        site: scene.site(&diagnosis.accesses),
         pattern: diagnosis.pattern,
         headline: format!("{}: {first}", diagnosis.pattern.map_or(NO_PATTERN, Pattern::name)),
         further,
@@ -211,6 +214,16 @@ impl<'a> Scene<'a> {
         scene
     }
 
+    fn site(&self, accesses: &[&Access]) -> Site {
+        let mut lines = BTreeSet::new();
+        for access in accesses {
+            if let Some(place) = access.began.place {
+                lines.extend(access.began.stores.iter().map(|store| (place, *store)));
+            }
+        }
+        Site { lines, source: self.source, columns: self.columns.clone() }
+    }
+
     fn focus_on(&mut self, lead: &Difference) {
         self.source = Some(lead.source);
         self.columns.clone_from(&lead.fields);
@@ -235,12 +248,12 @@ impl Explanation {
         self.pattern.map(|pattern| pattern.repair(&self.target))
     }
 
-    /// Returns whether both have one pattern in the same lines, which other actors may have reached.
+    /// Returns whether both have one pattern at the same site.
     pub(crate) fn has_code_of(&self, other: &Self) -> bool {
         self.pattern.is_some()
             && self.pattern == other.pattern
-            && !self.lines.is_empty()
-            && self.lines == other.lines
+            && !self.site.lines.is_empty()
+            && self.site == other.site
     }
 
     /// Returns it as the reports of a run tell it.

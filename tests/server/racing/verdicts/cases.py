@@ -124,7 +124,7 @@ def test_one_race_of_two_actors_is_told_once(race, db):
 
 
 def test_a_handled_conflict_with_another_answer(race, db):
-    """Violation | check before an insert | answer as if the check had found it"""
+    """Violation | check before an insert | go on as if the check had found it"""
     db.execute("CREATE TABLE member (id int PRIMARY KEY)")
 
     def join():
@@ -148,6 +148,54 @@ def test_a_reference_repeats_no_difference(race, db):
         db.execute("INSERT INTO stub (parent) VALUES (%s)", new.fetchone())
 
     race(issue, crashes="off")
+
+
+def test_the_next_number_without_a_constraint(race, db):
+    """Violation | check before an insert: tree.number | take the value from a sequence"""
+    db.execute("CREATE TABLE tree (number int); INSERT INTO tree VALUES (7)")
+
+    def plant():
+        (last,) = db.execute("SELECT max(number) FROM tree").fetchone()
+        db.execute("INSERT INTO tree VALUES (%s)", [last + 1])
+
+    race(plant, crashes="off")
+
+
+def test_a_number_from_a_counter(race, db):
+    """Violation | bill.number | read with FOR UPDATE | not that stores the result"""
+    db.execute("CREATE TABLE counter AS SELECT 100 AS next; CREATE TABLE bill (number int)")
+
+    def issue():
+        (number,) = db.execute("SELECT next FROM counter").fetchone()
+        db.execute("UPDATE counter SET next = next + 1")
+        db.execute("INSERT INTO bill VALUES (%s)", [number])
+
+    race(issue, crashes="off")
+
+
+def test_shared_lines_have_a_race_for_each_column(race, db):
+    """Violation | VIOLATED lost update: post.likes | VIOLATED lost update: post.views"""
+    db.execute("CREATE TABLE post AS SELECT 0 AS likes, 0 AS views")
+
+    def add(column):
+        (count,) = db.execute(f"SELECT {column} FROM post").fetchone()
+        db.execute(f"UPDATE post SET {column} = %s", [count + 1])
+
+    race(lambda: add("likes"), lambda: add("views"), crashes="off")
+
+
+def test_an_insert_beside_an_update_of_its_table(race, db):
+    """Violation | node.place | #1 inserts place 1 | #2 inserts place 1"""
+    db.execute("CREATE TABLE node (id serial PRIMARY KEY, place int, size int)")
+    db.execute("INSERT INTO node (place, size) VALUES (0, 1)")
+
+    def add():
+        with db.transaction():
+            (size,) = db.execute("SELECT size FROM node WHERE place = 0").fetchone()
+            db.execute("UPDATE node SET size = size + 1 WHERE place = 0")
+            db.execute("INSERT INTO node (place) VALUES (%s) RETURNING id", [size])
+
+    race(add, crashes="off")
 
 
 def test_a_crash_warns_in_the_summary(race, db):

@@ -73,6 +73,7 @@ impl<'a> Scene<'a> {
         values.is_none_or(|values| access.may_select(values, &key))
     }
 
+    /// Ranks by the failed actor, then by what leads to the differing value, then by the order of steps.
     fn closeness(&self, crossing: &Crossing<'_>) -> impl Ord + use<> {
         let Crossing { read, rival, act } = *crossing;
         let is_of_culprit = self.failed.map_or_else(
@@ -84,19 +85,21 @@ impl<'a> Scene<'a> {
             self.concerns(read) && self.may_touch_row(read) && self.may_touch_row(rival);
         let acts_last = act.is_some_and(|act| rival.signal.at <= act.signal.at);
         let overwrites = act.is_some_and(|act| act.may_meet(rival));
+        let supplies_value = self.stores_result_of(*crossing);
+        let selects_rivals_row = self.would_find(read, rival);
         [
             is_of_culprit,
             acts_on_source,
-            self.stores_result_of(*crossing),
+            supplies_value,
             reads_source,
             acts_last,
             overwrites,
             act.is_some(),
-            self.would_find(read, rival),
+            selects_rivals_row,
         ]
     }
 
-    /// Returns whether a read selects the row of a write. Of several checks, that one has failed.
+    /// Returns whether a read selects the row of a write. That tells an actor's checks apart.
     fn would_find(&self, read: &Access, write: &Access) -> bool {
         self.version_of(write).is_some_and(|version| version.is_selected_by(read))
     }

@@ -310,6 +310,7 @@ impl<'a> Scene<'a> {
         if !is_of_one_request && inserts_serially(read) && inserts_serially(rival) {
             Insertion::SameValue
         } else if self.source.is_none()
+            && read.is(AccessKind::Read)
             && act.is_some_and(|act| is_stopped(act) && self.looks_again(act))
         {
             Insertion::OtherAnswer
@@ -364,6 +365,9 @@ impl<'a> Scene<'a> {
         if has_inserted && has_found_nothing(read) && returns_to_table && !inserts_other_row {
             return Some(Pattern::CheckBeforeInsert);
         }
+        if rivals.zip(own).is_some_and(|(rivals, own)| self.insert_same_value(rivals, own)) {
+            return Some(Pattern::CheckBeforeInsert);
+        }
 
         let is_same_key = read.began.item.is_some() && overwrite.is_some_and(Access::has_written);
         match (rivals, own) {
@@ -377,6 +381,15 @@ impl<'a> Scene<'a> {
             _ if is_mutual && act.is_some_and(Access::has_written) => Some(Pattern::WriteSkew),
             _ => None,
         }
+    }
+
+    /// Returns whether two new rows agree in the differing column, as after `max(number) + 1`.
+    fn insert_same_value(&self, rivals: Version<'a>, own: Version<'a>) -> bool {
+        let value = |version: Version<'a>| version.after()?.get(self.columns.first()?);
+        rivals.is_insertion()
+            && own.is_insertion()
+            && value(own).is_some()
+            && value(own) == value(rivals)
     }
 
     /// Serially, both actors of a lost update write. After a check, one of them would not.

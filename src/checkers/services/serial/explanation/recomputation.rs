@@ -32,7 +32,9 @@ impl Scene<'_> {
     pub(super) fn stores_result_of(&self, crossing: Crossing<'_>) -> bool {
         let Crossing { read, act, .. } = crossing;
         let version = act.filter(|act| self.concerns(act)).and_then(|act| self.version_of(act));
-        let Some(written) = version.and_then(Version::after) else { return false };
+        // A new row cannot be locked, so what it copies is protected at its source.
+        let update = version.filter(|version| !version.is_insertion());
+        let Some(written) = update.and_then(Version::after) else { return false };
         if self.concerns(read) {
             return false;
         }

@@ -23,9 +23,11 @@ impl Pattern {
             (Self::StaleSave, ..) => format!("write only the columns that change, or {LOCK}"),
             (Self::StaleCheck, ..) => format!("{LOCK}, or put the check into the UPDATE's WHERE"),
             (Self::CheckBeforeInsert, ..) => insertion_repair(target.insertion).to_owned(),
-            (Self::WriteSkew, ..) => "lock the rows that the check reads, or their parent, with \
-                                      FOR UPDATE; or use SERIALIZABLE and retry"
-                .to_owned(),
+            (Self::WriteSkew, ..) => {
+                "let each actor lock the same row before its check, such as a \
+                                      parent, with FOR UPDATE; or use SERIALIZABLE and retry"
+                    .to_owned()
+            }
             (Self::UpdateOfDeletedRow, ..) => format!("{LOCK}, and handle a missing row"),
             (Self::EffectBeforeCommit, ..) => {
                 "send it after the commit, or through an outbox".to_owned()
@@ -50,13 +52,16 @@ impl Pattern {
 
 const fn insertion_repair(insertion: Option<Insertion>) -> &'static str {
     match insertion {
-        None | Some(Insertion::Duplicate) => "add a unique constraint, and insert with ON CONFLICT",
+        None | Some(Insertion::Duplicate) => {
+            "add a unique constraint that matches the check, and insert with ON CONFLICT; if the \
+             check is a limit, lock a parent row before it"
+        }
         Some(Insertion::Conflict) => {
             "handle the conflict with the unique constraint: insert with ON CONFLICT DO UPDATE, or \
              go on with the other actor's row"
         }
         Some(Insertion::OtherAnswer) => {
-            "if the insert meets the other actor's row, answer as if the check had found it"
+            "if the insert meets the other actor's row, go on as if the check had found it"
         }
         Some(Insertion::SameValue) => {
             "lock a parent row with FOR UPDATE before the read, or take the value from a sequence"

@@ -173,7 +173,8 @@ impl<'a> Scene<'a> {
                 let values = version.after().or(version.before());
                 if committed.request == request
                     && (write.started_at..=commit.at).contains(&committed.signal.at)
-                    && values.is_some_and(|values| write.may_select(values, &key))
+                    && values
+                        .is_some_and(|it| write.may_select(it, &key) && write.may_return(it, &key))
                 {
                     versions.push(version);
                 }
@@ -274,17 +275,20 @@ impl<'a> Scene<'a> {
     }
 
     /// Lists the columns of a new row: first those by which an actor has looked for one, and last
-    /// those that are usually generated. An error is explained without masks, which would say so.
+    /// its key and its times. Those are usually generated, but the finding of an error has no masks.
     fn inserted_columns<'v>(&self, table: &str, values: &'v Values) -> Vec<&'v str> {
         let key = self.comparison.key_columns(table);
+        let is_key = |column: &str| key.contains(&Symbol::new(column));
         let reads = self.outcome.accesses.iter().filter(|it| it.is_lookup() && it.uses(table));
+        let is_looked_for = |column: &str| {
+            reads.clone().any(|read| read.began.fixed.get(Symbol::new(column)).is_some())
+        };
+
         let mut columns: Vec<&str> = values.keys().map(String::as_str).collect();
-        columns.retain(|column| !self.comparison.is_masked(table, column));
-        columns.order_by_key(|column| {
-            let name = Symbol::new(column);
-            let is_looked_for = reads.clone().any(|read| read.began.fixed.get(name).is_some());
-            let is_generated = key.contains(&name) || parse_time(&values[*column]).is_some();
-            (!is_looked_for, is_generated)
+        columns
+            .retain(|it| !self.comparison.is_masked(table, it) || is_looked_for(it) && !is_key(it));
+        columns.order_by_key(|it| {
+            (!is_looked_for(it), is_key(it) || parse_time(&values[*it]).is_some())
         });
         columns
     }

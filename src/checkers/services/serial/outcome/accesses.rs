@@ -91,12 +91,15 @@ impl Access {
 
     /// Returns whether a row has the values by which it selects, as far as these columns tell.
     pub(crate) fn may_select(&self, row: &Values, columns: &[Symbol]) -> bool {
-        columns.iter().all(|column| {
-            match (self.began.fixed.get(*column), row.get(column.as_str())) {
-                (Some(wanted), Some(found)) => wanted.to_string() == *found,
-                _ => true,
-            }
-        })
+        columns.iter().all(|column| has_value(row, *column, self.began.fixed.get(*column)))
+    }
+
+    /// Returns whether a row has the values of these columns that it has returned of its only row.
+    pub(crate) fn may_return(&self, row: &Values, columns: &[Symbol]) -> bool {
+        let Some(ended) = self.ended.as_ref().filter(|it| it.rows == Some(1)) else { return true };
+        // A reply and a row may spell other types differently.
+        let number = |column| ended.first.get(column).filter(|it| matches!(it, Scalar::Int(_)));
+        columns.iter().all(|column| has_value(row, *column, number(*column)))
     }
 
     /// Returns a column of its first row. SQLAlchemy's labels begin with the name of the table.
@@ -109,6 +112,11 @@ impl Access {
         });
         found.map(|(_, value)| value)
     }
+}
+
+/// A value that is unknown on either side counts as equal.
+fn has_value(row: &Values, column: Symbol, wanted: Option<Scalar>) -> bool {
+    wanted.zip(row.get(column.as_str())).is_none_or(|(wanted, found)| wanted.to_string() == *found)
 }
 
 fn agree(one: &Fields, other: &Fields) -> bool {
