@@ -33,7 +33,9 @@ from cases import IsolationLevel, checkout, connection, other_checkout, shop
 def test_checkouts(race, shop):
     connection.close()
     connection.settings_dict["OPTIONS"] = {"isolation_level": IsolationLevel.SERIALIZABLE}
-    race(checkout, other_checkout, allow=["40001"])
+    # Oscar catches some aborts, and shows its form again.
+    answers = ["actor.checkout=200", "actor.other_checkout=200"]
+    race(checkout, other_checkout, allow=["40001", *answers])
 """
 
 

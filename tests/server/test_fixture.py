@@ -195,7 +195,9 @@ def test_a_race_of_oscar_ends_at_serializable(run, environment, stock, schedule,
 
     output = run(*options, f"cases.py::test_serializable[{stock}]")
     assert "1 schedule in" in output
-    assert "[serial]" not in output
+    # Oscar catches some aborts, and shows its form again. No other race is left.
+    assert set(re.findall(r"VIOLATED ([a-z ]+):", output)) <= {"serialization failure"}
+    assert "[serial]" not in output or 'allow=["actor.checkout=200"]' in output
     assert re.search("set-up.* came from the cache", output)
 
 

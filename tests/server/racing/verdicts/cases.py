@@ -4,6 +4,7 @@ Each docstring has the test's outcome, and then phrases of its output. A phrase 
 absent.
 """
 
+import contextlib
 import time
 import uuid
 from datetime import datetime, timedelta, timezone
@@ -196,6 +197,20 @@ def test_an_insert_beside_an_update_of_its_table(race, db):
             db.execute("INSERT INTO node (place) VALUES (%s) RETURNING id", [size])
 
     race(add, crashes="off")
+
+
+def test_a_serialization_failure_that_is_caught(race, db):
+    """Violation | VIOLATED serialization failure: meter.n | → 40001 | whole transaction again"""
+    db.execute("CREATE TABLE meter AS SELECT 0 AS n; CREATE TABLE log (n int)")
+    db.execute("SET default_transaction_isolation = serializable")
+
+    def tick():
+        with contextlib.suppress(psycopg.errors.SerializationFailure), db.transaction():
+            (n,) = db.execute("SELECT n FROM meter").fetchone()
+            db.execute("UPDATE meter SET n = %s", [n + 1])
+        db.execute("INSERT INTO log VALUES (1)")
+
+    race(tick, ignore=["log"], crashes="off")
 
 
 def test_a_crash_warns_in_the_summary(race, db):

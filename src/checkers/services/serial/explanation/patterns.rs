@@ -93,7 +93,7 @@ impl<'a> Scene<'a> {
         if let Some(diagnosis) = self.deadlock().or_else(|| self.uncommitted_effect()) {
             return diagnosis;
         }
-        if let Some(diagnosis) = self.interruption() {
+        if let Some(diagnosis) = self.interruption().or_else(|| self.hidden_abort()) {
             return diagnosis;
         }
         // A job that misses its sender's commit may be harmless beside another race.
@@ -177,11 +177,34 @@ impl<'a> Scene<'a> {
 
     /// A deadlock's victim that has not tried again has lost its writes, even if it has dropped the error.
     fn is_final_victim(&self, access: &Access) -> bool {
-        let own = self.outcome.accesses_of(access.execution);
-        let mut later = own.filter(|it| access.signal.at <= it.started_at);
         access.sqlstate() == Some(DEADLOCK_DETECTED)
             && self.failed.is_none_or(|failed| std::ptr::eq(failed, access))
-            && !later.any(Access::has_committed_write)
+            && !self.writes_after(access)
+    }
+
+    /// Returns whether an execution goes on to commit a write that is compared.
+    fn writes_after(&self, access: &Access) -> bool {
+        let mut own = self.outcome.accesses_of(access.execution);
+        own.any(|it| access.signal.at <= it.started_at && self.comparison.is_compared_write(it))
+    }
+
+    /// Finds an actor that has caught a serialization failure, and has succeeded without a retry.
+    fn hidden_abort(&self) -> Option<Diagnosis<'a>> {
+        if self.reference.is_none() || self.failed.is_some() {
+            return None;
+        }
+        let accesses = &self.outcome.accesses;
+        let aborted = accesses.iter().rfind(|access| {
+            let answer = self.outcome.execution_of(access).answer();
+            access.sqlstate() == Some(SERIALIZATION_FAILURE)
+                && answer.is_some_and(|answer| answer.kind == EventKind::Succeeded)
+                && !self.writes_after(access)
+        })?;
+        let rival = accesses.iter().rfind(|it| {
+            it.execution != aborted.execution && it.has_committed_write() && it.may_meet(aborted)
+        });
+        let told = rival.into_iter().chain([aborted]).collect();
+        Some(Diagnosis::new(Some(Pattern::SerializationFailure), told))
     }
 
     /// Returns the access before `holder`, in its execution, that probably took the lock that `wait` needs.
