@@ -1,4 +1,7 @@
 //! The usual patterns of races, and how each shows in the accesses of one run.
+//!
+//! An abort or a crash explains a finding before any stale read does, because it undoes or cuts off
+//! the writes that the comparison then misses.
 
 use super::{
     Access, Insertion, Scene, Target,
