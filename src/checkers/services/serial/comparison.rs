@@ -16,7 +16,7 @@ mod value;
 pub(super) use difference::{Contrast, Difference, absence};
 pub(super) use value::{clipped, parse_time};
 
-use super::outcome::{Access, Execution, Outcome, Role, Values, WrittenRow};
+use super::outcome::{Execution, Outcome, Role, Values, WrittenRow};
 use crate::{
     base::{order::Order as _, symbol::Symbol},
     blueprint::{Blueprint, events::EventKind},
@@ -235,11 +235,6 @@ impl<'a> Comparison<'a> {
     /// Returns whether a request has changed a row or had an effect that is not ignored.
     pub(super) fn has_changes(&self, outcome: &Outcome, request: u32) -> bool {
         outcome.changes_of(request).any(|source| !self.is_ignored(source))
-    }
-
-    pub(super) fn is_compared_write(&self, access: &Access) -> bool {
-        let mut stores = access.began.stores.iter();
-        access.has_committed_write() && stores.any(|it| !self.is_ignored(it.as_str()))
     }
 
     /// Returns the fields of an execution's answer, as they are compared.

@@ -210,7 +210,7 @@ def test_a_serialization_failure_that_is_caught(race, db):
             db.execute("UPDATE meter SET n = %s", [n + 1])
         db.execute("INSERT INTO log VALUES (1)")
 
-    race(tick, ignore=["log"], crashes="off")
+    race(tick, crashes="off")
 
 
 def test_a_crash_warns_in_the_summary(race, db):

@@ -180,15 +180,19 @@ impl<'a> Scene<'a> {
 
     /// A deadlock's victim that has not tried again has lost its writes, even if it has dropped the error.
     fn is_final_victim(&self, access: &Access) -> bool {
+        let own = self.outcome.accesses_of(access.execution);
+        let mut later = own.filter(|it| access.signal.at <= it.started_at);
         access.sqlstate() == Some(DEADLOCK_DETECTED)
             && self.failed.is_none_or(|failed| std::ptr::eq(failed, access))
-            && !self.writes_after(access)
+            && !later.any(Access::has_committed_write)
     }
 
-    /// Returns whether an execution goes on to commit a write that is compared.
-    fn writes_after(&self, access: &Access) -> bool {
-        let mut own = self.outcome.accesses_of(access.execution);
-        own.any(|it| access.signal.at <= it.started_at && self.comparison.is_compared_write(it))
+    /// Returns whether a failed statement succeeds later in its execution. Other writes may only
+    /// clean up after it.
+    fn is_retried(&self, failed: &Access) -> bool {
+        let own = self.outcome.accesses_of(failed.execution);
+        let mut later = own.filter(|it| failed.signal.at <= it.started_at);
+        later.any(|it| it.began.shape == failed.began.shape && it.sqlstate().is_none())
     }
 
     /// Finds an actor that has caught a serialization failure, and has succeeded without a retry.
@@ -201,7 +205,7 @@ impl<'a> Scene<'a> {
             let answer = self.outcome.execution_of(access).answer();
             access.sqlstate() == Some(SERIALIZATION_FAILURE)
                 && answer.is_some_and(|answer| answer.kind == EventKind::Succeeded)
-                && !self.writes_after(access)
+                && !self.is_retried(access)
         })?;
         let rival = accesses.iter().rfind(|it| {
             it.execution != aborted.execution && it.has_committed_write() && it.may_meet(aborted)

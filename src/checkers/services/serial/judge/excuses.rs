@@ -83,10 +83,15 @@ impl<'a> Judge<'a, '_> {
         !request.request.is_some_and(|it| self.comparison.has_changes(self.outcome, it))
     }
 
+    fn is_compared_write(&self, access: &Access) -> bool {
+        let mut stores = access.began.stores.iter();
+        access.has_committed_write() && stores.any(|it| !self.comparison.is_ignored(it.as_str()))
+    }
+
     /// A write of the value that is already there changes nothing, and is how an update gets lost.
     fn has_written(&self, outcome: &Outcome, request: &Execution) -> bool {
         request.request.is_some_and(|it| self.comparison.has_changes(outcome, it))
-            || outcome.accesses_for(request.request).any(|it| self.comparison.is_compared_write(it))
+            || outcome.accesses_for(request.request).any(|it| self.is_compared_write(it))
     }
 
     /// Returns whether another actor held a lock at the request's last attempt to get one.
@@ -103,7 +108,7 @@ impl<'a> Judge<'a, '_> {
             .filter(|other| self.outcome.execution_of(other).request != request.request);
         attempt.has_missed_lock()
             && rivals.any(|rival| may_hold_lock(rival, attempt))
-            && !own[last..].iter().any(|access| self.comparison.is_compared_write(access))
+            && !own[last..].iter().any(|access| self.is_compared_write(access))
     }
 
     /// Returns whether a request has succeeded without doing its work, because a lock was busy.
