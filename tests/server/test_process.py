@@ -202,6 +202,36 @@ app.setup(lambda: (FOLDER / "log").write_text("start"))"""
     assert [one.read_text() for one in splitbrain.folder.glob("log")] in ([], ["start"])
 
 
+COUNT_COMPILATIONS = """
+import os, sys
+LOG = os.open("compilations", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+def count(event, arguments):
+    if event == "compile" and str(arguments[1]).endswith("late.py"):
+        os.write(LOG, b"x")
+sys.addaudithook(count)
+"""
+
+
+def test_a_module_that_each_run_imports_is_compiled_once(splitbrain):
+    splitbrain.write("late.py", "VALUE = 7")
+    work = "import late; assert late.VALUE == 7"
+    written = program(splitbrain, work, top=TOP + COUNT_COMPILATIONS)
+
+    file = splitbrain.write("s.ron", scenario(rules=SUCCEEDS))
+    assert not violated(splitbrain.sweep(file, "-n", 4, "-j", 1, program=written))
+    assert (splitbrain.folder / "compilations").read_text() == "x"
+
+
+def test_a_module_that_a_run_rewrites_is_compiled_again(splitbrain):
+    work = """
+        order = ctx.fields["order"]
+        path = pathlib.Path(tempfile.gettempdir(), "generated.py")
+        path.write_text(f"VALUE = {order}")
+        assert SourceFileLoader("generated", str(path)).load_module().VALUE == order"""
+    top = "import pathlib, tempfile\nfrom importlib.machinery import SourceFileLoader"
+    requests_at(splitbrain, ["10ms", "20ms"], work, top=top)
+
+
 def test_files_survive_a_crash(splitbrain):
     work = """
         path = pathlib.Path(tempfile.gettempdir(), "marker")

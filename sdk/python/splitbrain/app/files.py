@@ -19,7 +19,7 @@ from collections.abc import Hashable, Iterable
 from typing import Any
 
 from .. import wire
-from . import database, overlays
+from . import bytecode, database, overlays
 from .models import Correction
 from .state import PROCESS
 
@@ -108,8 +108,15 @@ def _is_bytecode(path: str) -> bool:
 class Run:
     """The files of one run."""
 
-    def __init__(self, storage: str, source: str, covered: Iterable[str], is_setup: bool) -> None:
-        self._storage, self._is_setup = storage, is_setup
+    def __init__(
+        self,
+        storage: str,
+        source: str,
+        covered: Iterable[str],
+        compiled: bytecode.Cache,
+        is_setup: bool,
+    ) -> None:
+        self._storage, self._compiled, self._is_setup = storage, compiled, is_setup
         self._files = f"{storage}/files"
         _copy(source, self._files)
         views = {one: overlays.mount(one, f"{storage}/{nth}") for nth, one in enumerate(covered)}
@@ -135,6 +142,7 @@ class Run:
             ]
             self._private += ["/dev", "/proc"]
             sys.addaudithook(self._audit)
+            self._compiled.install()
 
     def remove(self) -> None:
         for view in self._views.values():
@@ -143,7 +151,7 @@ class Run:
 
     def outliving_path(self, name: str) -> str | None:
         """Returns the real path of a file, unless changes of it end with the run."""
-        if name.startswith(tuple(PROCESS.policy.own_folders)):
+        if name.startswith(tuple(PROCESS.policy.own_folders)) or _is_bytecode(name):
             return None
         path = os.path.realpath(name)
         is_private = any(overlays.is_within(path, one) for one in self._private)
@@ -169,6 +177,7 @@ class Store:
         self._left_by_setup = f"{self._shared}/application-files"
         self._runs: dict[Hashable, Run] = {}
         self._numbers = itertools.count()
+        self._compiled = bytecode.Cache(f"{self._shared}/bytecode")
 
         project = [os.getcwd(), os.path.dirname(os.path.abspath(sys.argv[0]))]
         has_mounts = overlays.enter_namespace()
@@ -188,7 +197,8 @@ class Store:
             source = self._left_by_setup if is_set_up else self._imported
             storage = f"{self.folder}/run-{next(self._numbers)}"
             # What the set-up writes in the project's folder is real, so every process sees it.
-            self._runs[number] = Run(storage, source, () if is_setup else self._covered, is_setup)
+            covered = () if is_setup else self._covered
+            self._runs[number] = Run(storage, source, covered, self._compiled, is_setup)
         return self._runs[number]
 
     def keep_only(self, numbers: Iterable[Hashable]) -> None:
