@@ -24,6 +24,12 @@ def test_it(race):
 ATOMIC = 'db.execute("UPDATE gauge SET level = level + 1 WHERE id = %s", [key])'
 RACY = """level = db.execute("SELECT level FROM gauge WHERE id = %s", [key]).fetchone()[0]
                 db.execute("UPDATE gauge SET level = %s WHERE id = %s", [level + 1, key])"""
+BLOCK_PAGE = """
+import os
+
+if folder := os.environ.get("SPLITBRAIN_RACE_FOLDER"):
+    os.mkdir(f"{folder}/finding-1.html")
+"""
 PLUGINS = ("-p", "pytest_splitbrain", "-p", "no:django")
 
 
@@ -82,3 +88,11 @@ def test_the_unreduced_search_tries_more_and_finds_the_same(run, environment, tm
 
     assert tried(reduced) < tried(unreduced)
     assert findings(reduced) == findings(unreduced) != set()
+
+
+def test_a_finding_is_reported_although_its_page_cannot_be_written(run, racy):  # noqa: F811
+    (racy / "conftest.py").write_text(BLOCK_PAGE)
+    output = run(racy, *PLUGINS, "-x")
+    assert "VIOLATED lost update" in output
+    assert re.search(r"warning failed to write \S*finding-1\.html", output)
+    assert "report none: either its file cannot be written" in output
