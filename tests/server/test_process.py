@@ -232,6 +232,17 @@ def test_a_module_that_a_run_rewrites_is_compiled_again(splitbrain):
     requests_at(splitbrain, ["10ms", "20ms"], work, top=top)
 
 
+def test_a_mocked_digest_does_not_mix_up_the_modules_that_a_run_imports(splitbrain):
+    splitbrain.write("first.py", "VALUE = 1")
+    splitbrain.write("second.py", "VALUE = 2")
+    work = """
+        with mock.patch("hashlib.sha256") as sha256:
+            sha256.return_value.hexdigest.return_value = "0"
+            import first, second
+        assert (first.VALUE, second.VALUE) == (1, 2)"""
+    run(splitbrain, work, top="from unittest import mock")
+
+
 def test_files_survive_a_crash(splitbrain):
     work = """
         path = pathlib.Path(tempfile.gettempdir(), "marker")

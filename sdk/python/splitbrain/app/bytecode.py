@@ -18,6 +18,8 @@ from typing import Any
 from .. import patching
 from .state import PROCESS
 
+_compile_source: patching.Function = SourceFileLoader.source_to_code
+
 
 class Cache:
     def __init__(self, folder: str) -> None:
@@ -28,20 +30,23 @@ class Cache:
 
     def install(self) -> None:
         """Makes this fork use the cache for the modules that have no bytecode of their own."""
-        compile_source: patching.Function = SourceFileLoader.source_to_code
+        # The result of the application's own hook may depend on more than the source.
+        if SourceFileLoader.source_to_code is not _compile_source:
+            return
 
         def source_to_code(loader: object, data: object, *arguments: Any, **options: Any) -> Any:
             if not isinstance(data, bytes):
-                return compile_source(loader, data, *arguments, **options)
+                return _compile_source(loader, data, *arguments, **options)
             name = hashlib.sha256(repr((data, arguments, options)).encode()).hexdigest()
             entry = self._read(name)
             if entry is None:
-                entry = marshal.dumps(compile_source(loader, data, *arguments, **options))
+                entry = marshal.dumps(_compile_source(loader, data, *arguments, **options))
                 self._write(name, entry)
-            # The first run loads its entry too, because that may reorder a constant set.
+            # Loading may reorder a constant set, so even the run that has compiled it loads it.
             return marshal.loads(entry)
 
         patching.set_attribute(SourceFileLoader, "source_to_code", source_to_code)
+        # Python's own files would end with the run.
         sys.dont_write_bytecode = True
 
     def _read(self, name: str) -> bytes | None:
@@ -51,7 +56,7 @@ class Cache:
         return None
 
     def _write(self, name: str, entry: bytes) -> None:
-        """An entry appears at once, because another run may be reading it."""
+        """An entry appears atomically, because another run may be reading it."""
         # Inside the simulation, `os.getpid` is virtual.
         draft = f"{self._prefix}{name}.{os.readlink('/proc/self')}"
         with contextlib.suppress(OSError):

@@ -113,10 +113,11 @@ class Run:
         storage: str,
         source: str,
         covered: Iterable[str],
-        compiled: bytecode.Cache,
+        bytecode_cache: bytecode.Cache,
         is_setup: bool,
     ) -> None:
-        self._storage, self._compiled, self._is_setup = storage, compiled, is_setup
+        self._storage, self._is_setup = storage, is_setup
+        self._bytecode_cache = bytecode_cache
         self._files = f"{storage}/files"
         _copy(source, self._files)
         views = {one: overlays.mount(one, f"{storage}/{nth}") for nth, one in enumerate(covered)}
@@ -142,7 +143,7 @@ class Run:
             ]
             self._private += ["/dev", "/proc"]
             sys.addaudithook(self._audit)
-            self._compiled.install()
+            self._bytecode_cache.install()
 
     def remove(self) -> None:
         for view in self._views.values():
@@ -151,6 +152,7 @@ class Run:
 
     def outliving_path(self, name: str) -> str | None:
         """Returns the real path of a file, unless changes of it end with the run."""
+        # Resolving a path is slow, and most files that a run opens are bytecode.
         if name.startswith(tuple(PROCESS.policy.own_folders)) or _is_bytecode(name):
             return None
         path = os.path.realpath(name)
@@ -177,7 +179,7 @@ class Store:
         self._left_by_setup = f"{self._shared}/application-files"
         self._runs: dict[Hashable, Run] = {}
         self._numbers = itertools.count()
-        self._compiled = bytecode.Cache(f"{self._shared}/bytecode")
+        self._bytecode_cache = bytecode.Cache(f"{self._shared}/bytecode")
 
         project = [os.getcwd(), os.path.dirname(os.path.abspath(sys.argv[0]))]
         has_mounts = overlays.enter_namespace()
@@ -198,7 +200,7 @@ class Store:
             storage = f"{self.folder}/run-{next(self._numbers)}"
             # What the set-up writes in the project's folder is real, so every process sees it.
             covered = () if is_setup else self._covered
-            self._runs[number] = Run(storage, source, covered, self._compiled, is_setup)
+            self._runs[number] = Run(storage, source, covered, self._bytecode_cache, is_setup)
         return self._runs[number]
 
     def keep_only(self, numbers: Iterable[Hashable]) -> None:

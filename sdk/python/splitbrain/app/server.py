@@ -33,6 +33,7 @@ from . import (
     processes,
     setup_cache,
     threads,
+    unmocked,
 )
 from .handlers import REGISTRY
 from .instance import Instance
@@ -73,6 +74,7 @@ def prepare() -> None:
     Sandbox.current.now = IMPORT_TIME
     for module in (containment, processes, database, threads, clocks, entropy, debugger, addresses):
         module.install()
+    unmocked.install()
     SCHEDULER.begin_import()
 
 

@@ -6,6 +6,7 @@ absent.
 
 import contextlib
 import time
+import types
 import uuid
 from datetime import datetime, timedelta, timezone
 from unittest import mock
@@ -419,6 +420,29 @@ def test_a_mock_as_an_effect(race, db):
     """Violation | effect done twice: mock.cards.load_funds"""
     cards = mock.Mock(name="cards")
     race(reminding(db, cards.load_funds), crashes="off", effects=[cards])
+
+
+def test_a_mocked_digest_hides_no_difference_of_long_values(race, db, monkeypatch):
+    """Violation | mock.send"""
+    db.execute("CREATE TABLE ticket AS SELECT 0 AS number")
+    send = mock.Mock(name="send")
+
+    def draw():
+        db.execute("UPDATE ticket SET number = number + 1")
+        (number,) = db.execute("SELECT number FROM ticket").fetchone()
+        send(f"{'Your ticket has the number ' * 100}{number}")
+
+    digest = types.SimpleNamespace(hexdigest=lambda: "0" * 64)
+    monkeypatch.setattr("hashlib.sha256", lambda _data: digest)
+    race(draw, crashes="off")
+
+
+def test_mocks_of_files_and_encoders_do_not_reach_the_search(race, db, monkeypatch):
+    """Violation | effect done twice: mock.send | not mock.replaced"""
+    remind = reminding(db, mock.Mock(name="send"))
+    for name in ("os.rename", "os.makedirs", "os.path.exists", "json.dumps", "shutil.rmtree"):
+        monkeypatch.setattr(name, mock.Mock(name="replaced"))
+    race(remind, crashes="off")
 
 
 def labelling(db):

@@ -81,7 +81,7 @@ def _warm_up() -> None:
         # A test that needs a broken URL or middleware meets the error itself.
         with contextlib.suppress(Exception):
             warm_up.prepare_requests()
-        warm_up.fill_caches()
+            warm_up.fill_caches()
 
 
 def _watch_clients(module: ModuleType) -> None:
