@@ -63,7 +63,13 @@ def test_the_first_failure_ends_the_search_and_its_report_is_counted(run, racy, 
 
 def test_a_failure_is_printed_while_the_search_goes_on(racy, environment):  # noqa: F811
     with subprocess.Popen(
-        [*PYTEST, *PLUGINS], cwd=racy, env=environment, stderr=subprocess.PIPE, text=True
+        [*PYTEST, *PLUGINS],
+        cwd=racy,
+        env=environment,
+        stderr=subprocess.PIPE,
+        text=True,
+        # A shell's background job inherits an ignored SIGINT.
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     ) as process:
         printed = ""
         while "\nagain " not in printed and (line := process.stderr.readline()):
