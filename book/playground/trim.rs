@@ -16,6 +16,12 @@ const EXPORT_SECTION: u8 = 7;
 const CODE_SECTION: u8 = 10;
 /// A subsection of the custom section `name`.
 const FUNCTION_NAMES: u8 = 1;
+/// The mangled parts of `<Type as Trait>::method` and of `<impl Trait for Type>::method`.
+const AS: &str = "$u20$as$u20$";
+const IMPL: &str = "impl$u20$";
+const FOR: &str = "$u20$for$u20$";
+const CLOSING_BRACKET: &str = "$GT$";
+const DROP_GLUE: &str = "drop_in_place";
 
 /// Reads an unsigned LEB128 number.
 fn read_number(input: &mut &[u8]) -> usize {
@@ -47,7 +53,26 @@ fn write_bytes(output: &mut Vec<u8>, bytes: &[u8]) {
     output.extend(bytes);
 }
 
-/// Returns a `name` section in which the size of each function replaces the hash in its symbol.
+/// Returns the part of a function's path that similar functions share. The implementations of one
+/// method of a trait resemble each other more than the methods of one type do.
+fn family(path: &str) -> String {
+    let shared = if path.contains(DROP_GLUE) {
+        DROP_GLUE.to_owned()
+    } else if let Some((_, trait_and_method)) = path.rsplit_once(AS) {
+        trait_and_method.to_owned()
+    } else if let Some((_, implementation)) = path.rsplit_once(IMPL)
+        && let Some((name, type_and_method)) = implementation.split_once(FOR)
+        && let Some((_, method)) = type_and_method.rsplit_once(CLOSING_BRACKET)
+    {
+        format!("{name}{method}")
+    } else {
+        path.to_owned()
+    };
+    // A symbol has the length of each segment before it, which would separate similar names.
+    shared.replace(|it: char| it.is_ascii_digit(), "")
+}
+
+/// Returns a `name` section whose names sort the functions by their family, and then by their size.
 fn sortable_names(mut subsections: &[u8], sizes: &[usize]) -> Vec<u8> {
     while take(&mut subsections, 1) != [FUNCTION_NAMES] {
         read_bytes(&mut subsections);
@@ -61,7 +86,8 @@ fn sortable_names(mut subsections: &[u8], sizes: &[usize]) -> Vec<u8> {
         let path = symbol.rsplit_once("17h").map_or(&*symbol, |(path, _)| path);
         // Imported functions come first, and have no body.
         let size = (position + sizes.len()).checked_sub(count).map_or(0, |body| sizes[body]);
-        write_bytes(&mut names, format!("{path}.{size:08}.{position}").as_bytes());
+        let name = format!("{}.{size:08}.{path}.{position}", family(path));
+        write_bytes(&mut names, name.as_bytes());
     }
     let mut output = Vec::new();
     write_bytes(&mut output, b"name");
