@@ -15,6 +15,7 @@
 //! although the property may need that of a participant.
 
 use crate::{
+    base::order::CollectTree as _,
     checkers::{Premise, selection::ONLY},
     engine::{
         api::guarantees::ScenarioInputs,
@@ -27,6 +28,7 @@ use crate::{
     },
 };
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// A random fault that is injected this often in a run spares about one seed in 500 million, so no
 /// sweep can be expected to find a run without it.
@@ -153,12 +155,16 @@ impl Plan {
         let is_unexercised = |property| {
             results.iter().any(|it| it.property == property && it.verdict == Verdict::NotExercised)
         };
+        // Each fault rule may have an exemption, and a scenario can have thousands of rules.
+        let effective = rules.iter().filter(|rule| 0 < rule.counts.effects);
+        let injections: BTreeMap<&str, u64> =
+            effective.map(|rule| (rule.id.as_str(), rule.counts.fired)).collect_tree();
         let is_proven = |proof: &Proof| match proof {
             Proof::Text => true,
             Proof::Sweep => false,
-            Proof::Fault { id, injections_min } => rules.iter().any(|rule| {
-                rule.id == *id && 0 < rule.counts.effects && *injections_min <= rule.counts.fired
-            }),
+            Proof::Fault { id, injections_min } => {
+                injections.get(id.as_str()).is_some_and(|count| injections_min <= count)
+            }
         };
         let mut exemptions = self.exemptions();
         exemptions.retain(|it| is_unexercised(it.property) && is_proven(&it.proof));
