@@ -55,7 +55,10 @@ def named_modules(node: ast.AST) -> Iterator[str]:
         yield node.module
     elif isinstance(node, ast.Call) and ast.unparse(node.func).endswith(LOOKUPS):
         name = node.args[0]
-        yield str(name.value) if isinstance(name, ast.Constant) else "a computed name"
+        if not isinstance(name, ast.Constant):
+            yield "a computed name"
+        elif name.value is not None:  # A hook for all modules names no library.
+            yield str(name.value)
     elif isinstance(node, ast.Subscript) and ast.unparse(node.value) == "sys.modules":
         yield str(node.slice.value) if isinstance(node.slice, ast.Constant) else "a computed name"
 
