@@ -115,7 +115,7 @@ fn an_exception_is_reported_with_its_seed_and_traceback_and_can_be_shrunk() {
     assert_contains(&project.expect(1, "sweep s.ron -n 2"), &["in 2 of 2 seeds (95 %", summary]);
     let run = project.expect(1, "run s.ron");
     assert_contains(&run, &[summary, "File \"node.py\", line 27, in misbehave"]);
-    assert_contains(&run, &["exception  VIOLATED"]);
+    assert_contains(&run, &["exception VIOLATED"]);
     assert!(!run.contains("runtime.py") && !run.contains("panic"), "{run}");
     project.expect(0, "report s.ron@1 -o page.html");
     let page = project.folder.read("page.html");
