@@ -152,8 +152,7 @@ class Run:
 
     def outliving_path(self, name: str) -> str | None:
         """Returns the real path of a file, unless changes of it end with the run."""
-        # Resolving a path is slow, and most files that a run opens are bytecode.
-        if name.startswith(tuple(PROCESS.policy.own_folders)) or _is_bytecode(name):
+        if name.startswith(tuple(PROCESS.policy.own_folders)):
             return None
         path = os.path.realpath(name)
         is_private = any(overlays.is_within(path, one) for one in self._private)
