@@ -18,8 +18,9 @@ Under splitbrain, importing this package makes time, randomness and threads virt
 process off from the network. `server` forks an `instance` for each boot, `scheduler` runs its
 threads one at a time, and `database` and `redis` carry the bytes of its clients. `processes`,
 `files` and `addresses` hide the machine, and `errors` and `background` tell bugs from outages.
-`messages` has the events and effects, and `state` what these modules share. All knowledge of other
-libraries is in `splitbrain.adapters`.
+`unmocked` keeps the application's mocks from these modules, and `bytecode` compiles its late
+imports once. `messages` has the events and effects, and `state` what these modules share. All
+knowledge of other libraries is in `splitbrain.adapters`.
 """
 
 from __future__ import annotations

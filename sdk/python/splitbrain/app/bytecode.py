@@ -46,7 +46,7 @@ class Cache:
             return marshal.loads(entry)
 
         patching.set_attribute(SourceFileLoader, "source_to_code", source_to_code)
-        # Python's own files would end with the run.
+        # Under an overlay, Python's own files would be written and lost in every run.
         sys.dont_write_bytecode = True
 
     def _read(self, name: str) -> bytes | None:
