@@ -21,7 +21,8 @@
 //!   column, so a statement fails that would wait or write no row.
 //! - At serializable, only one side reports 40001. What the engine commits must still equal a
 //!   serial order, so this level draws no sequences, `SKIP LOCKED` or `pg_try_advisory_xact_lock`.
-//!   A schedule that reuses a freed unique key needs none (see `locking::reused_key`).
+//!   The server checks constraints outside the snapshot, so a schedule needs none if it relies on
+//!   that (see `locking::reused_key` and `locking::freed_parent`).
 //!
 //! The generator avoids other results that depend on the plan: an error inside a condition, `LIMIT`
 //! without a total order, and the choice among equal values such as 1.0 and 1.00.
@@ -73,7 +74,8 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
             (schedule.run(&mut model), model)
         };
         let (ours, model) = std::panic::catch_unwind(run).map_err(|_| "the engine panicked")?;
-        let is_serializable = schedule.level == Isolation::Serializable && !model.has_reused_key;
+        let escapes_snapshot = model.has_reused_key || model.has_removed_freed_parent;
+        let is_serializable = schedule.level == Isolation::Serializable && !escapes_snapshot;
         if is_serializable && !model.has_serial_order(schedule.tables.len()) {
             return Err(schedule.describe(&ours, theirs, usize::MAX)
                 + "no serial order gives these answers");
@@ -88,6 +90,7 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
     let (_, model, ours) = best.expect("the engine has run");
     *tally.entry("two resume".into()).or_default() += model.decisions.races;
     *tally.entry("reused key".into()).or_default() += usize::from(model.has_reused_key);
+    *tally.entry("freed parent".into()).or_default() += usize::from(model.has_removed_freed_parent);
     compare(schedule, &ours, theirs, tally)
 }
 
@@ -278,7 +281,7 @@ fn write_skew_has_no_serial_order() {
         hermitage::cases().find(|case| case.0.ends_with("skew commits")).unwrap();
     let mut model = Model::new(&schedule, 0);
     schedule.run(&mut model);
-    assert!(!model.has_serial_order(0) && !model.has_reused_key);
+    assert!(!model.has_serial_order(0) && !model.has_reused_key && !model.has_removed_freed_parent);
 }
 
 #[test]
@@ -287,6 +290,14 @@ fn a_reused_key_has_no_serial_order() {
     let mut model = Model::new(&schedule, 0);
     assert_eq!(schedule.run(&mut model).lines, expected);
     assert!(!model.has_serial_order(0) && model.has_reused_key);
+}
+
+#[test]
+fn the_removal_of_a_freed_parent_has_no_serial_order() {
+    let (schedule, expected) = locking::freed_parent();
+    let mut model = Model::new(&schedule, 0);
+    assert_eq!(schedule.run(&mut model).lines, expected);
+    assert!(!model.has_serial_order(0) && model.has_removed_freed_parent);
 }
 
 #[test]
@@ -333,6 +344,8 @@ fn assert_scripted_cases(server: &mut Server) {
     }
     let (schedule, expected) = locking::reused_key();
     assert_eq!(server.run_with(INDEX_SCANS, &schedule), expected, "a reused key");
+    let (schedule, expected) = locking::freed_parent();
+    assert_eq!(server.run(&schedule), expected, "a freed parent");
 }
 
 /// Runs the generated schedules on PostgreSQL, and saves the results for the offline tests.

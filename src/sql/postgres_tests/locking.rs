@@ -291,3 +291,16 @@ pub(super) fn reused_key() -> (Schedule, Vec<String>) {
         0 COMMIT";
     parse(Serializable, table, script)
 }
+
+/// Another anomaly at the serializable level: a transaction sees a deleted row, and removes the row
+/// that it references. The foreign key's check has a newer snapshot, and finds no reference.
+pub(super) fn freed_parent() -> (Schedule, Vec<String>) {
+    let script = "
+        0 SELECT k FROM c WHERE id = 1 => 0: 1 k (1)
+        1 DELETE FROM c WHERE id = 1
+        1 COMMIT
+        0 DELETE FROM a WHERE id = 1
+        0 SELECT k FROM c WHERE id = 1 => 0: 1 k (1)
+        0 COMMIT";
+    parse(Serializable, TABLES, script)
+}

@@ -10,7 +10,7 @@ use crate::{
     base::{fields::Fields, fields::Scalar, symbol::Symbol},
     sql::{
         Choice, CommitNumber, Engine, Environment, Error, Interrupt, Isolation, Outcome, Row,
-        RowChange, SavepointVerb, Schema, Statement, TxnId,
+        RowChange, SavepointVerb, Schema, Statement, TxnId, Value,
     },
 };
 use std::{rc::Rc, sync::Arc};
@@ -69,6 +69,8 @@ pub(super) struct Model {
     pub(super) has_reused_key: bool,
     /// A statement has written such a row, whether or not it committed.
     pub(super) has_written_freed_key: bool,
+    /// A commit has removed a key whose reference a concurrent transaction removed.
+    pub(super) has_removed_freed_parent: bool,
 }
 
 /// One bit for each decision that the server is free to make, such as which of two waiters goes first.
@@ -116,6 +118,7 @@ impl Model {
             decisions: Decisions { bits, used: 0, races: 0 },
             has_reused_key: false,
             has_written_freed_key: false,
+            has_removed_freed_parent: false,
         }
     }
 
@@ -241,6 +244,7 @@ impl Model {
         if commits {
             let changes = self.engine.prepare(txn)?.rows;
             self.has_reused_key |= self.reuses_any_key(&session, &changes);
+            self.has_removed_freed_parent |= self.removes_freed_parent(&session, &changes);
             for other in self.sessions.iter_mut().filter(|other| other.txn.is_some()) {
                 other.concurrent.extend_from_slice(&changes);
             }
@@ -266,6 +270,14 @@ impl Model {
         new.table == old.table
             && new.id != old.id
             && table.unique.iter().any(|index| table.lookups[index.lookup].iter().all(is_equal))
+    }
+
+    fn removes_freed_parent(&self, session: &Session, changes: &[RowChange]) -> bool {
+        self.schema.foreign_keys().iter().any(|key| {
+            let freed = removed_values(&session.concurrent, key.table, &key.columns);
+            let removed = removed_values(changes, key.parent, &key.parent_columns);
+            removed.iter().any(|values| freed.contains(values))
+        })
     }
 
     /// Resumes the statements that are no longer blocked on a lock.
@@ -305,6 +317,18 @@ impl Database for Model {
         self.resume(&mut effect);
         effect
     }
+}
+
+/// Returns the values of some columns that changes have taken from the rows of a table.
+fn removed_values(changes: &[RowChange], table: usize, columns: &[usize]) -> Vec<Vec<Value>> {
+    let values = |row: &Row| columns.iter().map(|column| row[*column].clone()).collect::<Vec<_>>();
+    let mut removed = Vec::new();
+    for change in changes.iter().filter(|change| change.table == table) {
+        let after = change.after.as_ref().map(values);
+        let before = change.before.as_ref().map(values);
+        removed.extend(before.filter(|before| after.as_ref() != Some(before)));
+    }
+    removed
 }
 
 fn is_error(answer: &str) -> bool {
