@@ -90,15 +90,15 @@ fn passed_fields(
 ) -> Vec<Symbol> {
     let execution = &activity.executions[index];
     let code = code_of(activity);
-    let Target::Action(action) = target else { return names.to_vec() };
-    let action = execution.actions[action].action;
+    let Target::Action(position) = target else { return names.to_vec() };
+    let action = execution.actions[position].action;
     let writes_sql = action.kind == work::ActionEffect::Write;
     let is_cached = !writes_sql && action.writes.iter().any(|entry| entry.fixed.iter().len() == 1);
     let mut fields =
         if writes_sql && action.starts.is_empty() { Vec::new() } else { names.to_vec() };
-    fields.extend(
-        action.fields.iter().map(|(name, _)| name).filter(|_| is_cached && action.reads.is_empty()),
-    );
+    if is_cached && action.reads.is_empty() {
+        fields.extend(entry_fields(execution, code, position, names));
+    }
     let receivers = code.handlers.iter().filter(|handler| action.starts.contains(&handler.name));
     for handler in receivers {
         let actions = &code.actions[handler.actions.clone()];
@@ -109,6 +109,27 @@ fn passed_fields(
         fields.extend(actions.iter().flat_map(|action| &action.fields_read).filter(is_input));
     }
     fields
+}
+
+/// Returns the fields that matter to a change of a cache's entry, besides the rule's. An invalidation
+/// has only a key. A fill stores all fields, but if the rule reads some of them, only those matter.
+fn entry_fields(
+    execution: &Execution<'_>,
+    code: &Code,
+    position: usize,
+    names: &[Symbol],
+) -> Vec<Symbol> {
+    let is_invalidation = execution.reached.iter().any(|reached| {
+        reached.performed == Some(position)
+            && matches!(code.actions[reached.action].kind, ActionKind::Effect)
+    });
+    let loads_subject = |earlier: &Performed<'_>| names.iter().any(|it| earlier.has_loaded(*it));
+    let has_subject = execution.actions[..position].iter().any(loads_subject);
+
+    let action = execution.actions[position].action;
+    let is_key = |name: Symbol| action.writes.iter().any(|entry| entry.fixed.get(name).is_some());
+    let matters = |name: &Symbol| is_key(*name) || !(is_invalidation || has_subject);
+    action.fields.iter().map(|(name, _)| name).filter(matters).collect()
 }
 
 fn written_inputs(
