@@ -25,11 +25,14 @@ const NATIVE_ONLY: [&str; 4] = [BOOK, SDK, PLUGIN, TEMPLATES];
 /// The static site serves this folder's scripts as files, so the WebAssembly build omits them.
 const REPORT: &str = "src/report/page";
 
+/// The playground runs no studies, so the WebAssembly build omits those of this folder.
+const SCENARIOS: &str = "scenarios";
+
 /// Each folder, and the table that it becomes.
 const FOLDERS: [(&str, &str); 9] = [
     ("book/course", "course.rs"),
     (BOOK, "book.rs"),
-    ("scenarios", "scenarios.rs"),
+    (SCENARIOS, "scenarios.rs"),
     (SDK, "sdk.rs"),
     (PLUGIN, "plugin.rs"),
     (TEMPLATES, "templates.rs"),
@@ -58,6 +61,9 @@ fn main() -> io::Result<()> {
         }
         // Literals, because cargo watches every file that `include_str!` names.
         let mut files = if is_omitted { Vec::new() } else { read::files_below(Path::new(folder))? };
+        if is_wasm && folder == SCENARIOS {
+            files.retain(|(path, _)| !Path::new(path).starts_with("studies"));
+        }
         if is_wasm && folder == REPORT {
             files.retain(|(path, _)| Path::new(path).extension().is_none_or(|it| it != "js"));
         }

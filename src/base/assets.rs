@@ -34,7 +34,7 @@ macro_rules! assets {
 pub(crate) static BOOK: Assets = assets!("book.rs");
 /// The built-in course.
 pub(crate) static COURSE: Assets = assets!("course.rs");
-/// The shipped scenarios and studies.
+/// The shipped scenarios and studies. WebAssembly omits the studies.
 pub(crate) static SCENARIOS: Assets = assets!("scenarios.rs");
 /// The Python package that `new` copies into a project.
 #[cfg(not(target_family = "wasm"))]
