@@ -35,6 +35,9 @@ pub(crate) const NO_NEW_ERRORS: &str = "no_new_errors";
 pub(crate) const ALL_OR_NOTHING: &str = "all_or_nothing";
 pub(crate) const CHECK: &str = "final_check";
 
+/// The error for a missing serial run. A search judges the case again once it has made that run.
+pub(crate) const NOT_RUN: &str = "this order has not been run";
+
 const SOURCE: &str = "Burckhardt, Dern, Musuvathi and Tan, Line-Up: A Complete and Automatic \
                       Linearizability Checker (PLDI 2010)";
 
@@ -111,7 +114,7 @@ impl Serial {
         let system = self.catalog.blueprint().expect("only a system has a schedule");
         let mut look_up = |order: &SerialOrder| {
             let reference = references.outcomes.get(order).cloned();
-            reference.unwrap_or_else(|| Err("this order has not been run".to_owned()))
+            reference.unwrap_or_else(|| Err(NOT_RUN.to_owned()))
         };
         if !is_fault_free(&self.signals) && references.schedule.crash.is_none() {
             return Err(

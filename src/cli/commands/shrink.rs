@@ -123,7 +123,11 @@ pub(crate) fn select_failure(
     match choose_fingerprint(&resolved.file.plan, &observed, keep.as_deref()) {
         Ok(fingerprint) => Ok(SelectedFailure { resolved, fingerprint, observed }),
         Err(SelectionError::NothingFails) => {
-            environment.eprint("nothing to do: this run violates nothing\n");
+            environment.eprint(&format!(
+                "nothing to do: this run violates nothing\nhelp: it has the seed {}; `splitbrain \
+                 sweep` finds a failing one, which you give as SCENARIO@SEED\n",
+                resolved.seed.0
+            ));
             Err(Code::NothingToRun)
         }
         Err(SelectionError::Usage(why)) => Err(environment.usage_error(&why)),

@@ -16,7 +16,7 @@ use crate::{
     blueprint::schedule::{CrashFindings, Schedule, SerialOrder},
     checkers::{
         FindingKind,
-        serial::{self, Judgement, NO_NEW_ERRORS, Outcome, judge},
+        serial::{self, Judgement, NO_NEW_ERRORS, NOT_RUN, Outcome, judge},
     },
     scenario::schedules::describe_exception,
     search::prelude::*,
@@ -24,9 +24,6 @@ use crate::{
 
 /// A hold alone can make any design miss a shorter deadline.
 const DEADLINE_MIN: Duration = Duration::from_secs(1);
-
-/// The error for a missing serial run. The case is judged again once that run has been made.
-const NOT_RUN: &str = "this order has not been run";
 
 /// What a judgement still lacks.
 pub(super) struct Missing {
