@@ -196,7 +196,7 @@ def test_a_race_of_oscar_ends_at_serializable(run, environment, stock, schedule,
     output = run(*options, f"cases.py::test_serializable[{stock}]")
     assert "1 schedule in" in output
     # Oscar catches some aborts, and shows its form again. No other race is left.
-    assert set(re.findall(r"VIOLATED ([a-z ]+):", output)) <= {"serialization failure"}
+    assert set(re.findall(r"VIOLATED ([^:]+):", output)) <= {"serialization failure"}
     assert "[serial]" not in output or 'allow=["actor.checkout=200"]' in output
     assert re.search("set-up.* came from the cache", output)
 
