@@ -112,7 +112,7 @@ fn passed_fields(
 }
 
 /// Returns the fields that matter to a change of a cache's entry, besides the rule's. An invalidation
-/// has only a key. A fill stores all fields, but if the rule reads some of them, only those matter.
+/// has only a key. A fill stores all fields, but one that no action reads has no effect on others.
 fn entry_fields(
     execution: &Execution<'_>,
     code: &Code,
@@ -123,13 +123,21 @@ fn entry_fields(
         reached.performed == Some(position)
             && matches!(code.actions[reached.action].kind, ActionKind::Effect)
     });
+    // A check that names none of the loaded fields may compare whole entries.
     let loads_subject = |earlier: &Performed<'_>| names.iter().any(|it| earlier.has_loaded(*it));
     let has_subject = execution.actions[..position].iter().any(loads_subject);
+    let may_be_used = |name: &Symbol| !has_subject || is_read_anywhere(code, *name);
 
     let action = execution.actions[position].action;
     let is_key = |name: Symbol| action.writes.iter().any(|entry| entry.fixed.get(name).is_some());
-    let matters = |name: &Symbol| is_key(*name) || !(is_invalidation || has_subject);
+    let matters = |name: &Symbol| is_key(*name) || !is_invalidation && may_be_used(name);
     action.fields.iter().map(|(name, _)| name).filter(matters).collect()
+}
+
+/// A program may read any field.
+fn is_read_anywhere(code: &Code, field: Symbol) -> bool {
+    let mut actions = code.actions.iter();
+    actions.any(|it| it.fields_read.contains(&field) || matches!(it.kind, ActionKind::Program))
 }
 
 fn written_inputs(

@@ -81,6 +81,30 @@ fn a_write_brings_the_read_that_guards_it_and_the_write_that_this_read_missed() 
 }
 
 #[test]
+fn a_stale_entry_brings_the_reads_of_the_fields_that_are_used_and_no_others() {
+    let schema = "CREATE TABLE prices (id int PRIMARY KEY, price int); INSERT INTO prices VALUES (1, 100); \
+                  CREATE TABLE sales (id int PRIMARY KEY, discount int); INSERT INTO sales VALUES (1, 20); \
+                  CREATE TABLE themes (id int, colour text); INSERT INTO themes VALUES (1, 'red');";
+    let handlers = r#"(on: Request("quote"), do: [
+        CacheGet(cache: "redis", on_miss: [
+            Sql("SELECT price FROM prices WHERE id = $id"), Sql("SELECT colour FROM themes"),
+            Sql("SELECT discount FROM sales WHERE id = $id"), Compute("50ms"), CacheFill("redis"),
+        ]),
+        Let({"total": "$price - $discount"}), Emit("quoted"),
+    ]), (on: Request("end_sale"), do: [
+        Sql("SELECT colour FROM themes"), Sql("UPDATE sales SET discount = 0 WHERE id = $id"), CacheInvalidate("redis"),
+    ])"#;
+    let rest = requests(&[(10, "quote"), (35, "end_sale"), (500, "quote")])
+        + r#", checks: [Rules({"full": Never(event: (name: "quoted", when: "request = 3 AND total < price"))})]"#;
+    let scenario = system(schema, r#"caches: {"redis": (key: "id")},"#, handlers, &rest);
+    let steps = steps_of(&story_of(&run_scenario_text(1, "stale_entry", &scenario))).join("\n");
+    for step in ["SELECT price", "SELECT discount", "UPDATE sales", "invalidated its entry"] {
+        assert!(steps.contains(step), "{step}\n{steps}");
+    }
+    assert!(!steps.contains("SELECT colour"), "{steps}");
+}
+
+#[test]
 fn a_race_is_found_behind_the_correct_executions_that_passed_its_value_on() {
     let handler = r#"(on: Request("use"), do: [
         Sql("SELECT n FROM t WHERE id = 1"),
