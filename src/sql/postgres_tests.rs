@@ -21,8 +21,8 @@
 //!   column, so a statement fails that would wait or write no row.
 //! - At serializable, only one side reports 40001. What the engine commits must still equal a
 //!   serial order, so this level draws no sequences, `SKIP LOCKED` or `pg_try_advisory_xact_lock`.
-//!   The server checks constraints outside the snapshot, so a schedule needs none if it relies on
-//!   that (see `locking::reused_key` and `locking::freed_parent`).
+//!   The server checks constraints outside the snapshot, so a schedule that relies on this needs
+//!   no serial order (see `locking::reused_key` and `locking::freed_parent`).
 //!
 //! The generator avoids other results that depend on the plan: an error inside a condition, `LIMIT`
 //! without a total order, and the choice among equal values such as 1.0 and 1.00.

@@ -319,7 +319,7 @@ impl Database for Model {
     }
 }
 
-/// Returns the values of some columns that changes have taken from the rows of a table.
+/// Returns the keys in some columns that changes have taken from a table's rows. None has a NULL.
 fn removed_values(changes: &[RowChange], table: usize, columns: &[usize]) -> Vec<Vec<Value>> {
     let values = |row: &Row| columns.iter().map(|column| row[*column].clone()).collect::<Vec<_>>();
     let mut removed = Vec::new();
@@ -328,6 +328,7 @@ fn removed_values(changes: &[RowChange], table: usize, columns: &[usize]) -> Vec
         let before = change.before.as_ref().map(values);
         removed.extend(before.filter(|before| after.as_ref() != Some(before)));
     }
+    removed.retain(|key| !key.iter().any(Value::is_null));
     removed
 }
 
