@@ -124,8 +124,8 @@ pub(crate) fn select_failure(
         Ok(fingerprint) => Ok(SelectedFailure { resolved, fingerprint, observed }),
         Err(SelectionError::NothingFails) => {
             environment.eprint(&format!(
-                "nothing to do: this run violates nothing\nhelp: it has the seed {}; `splitbrain \
-                 sweep` finds a failing one, which you give as SCENARIO@SEED\n",
+                "nothing to do: this run violates nothing\nhelp: it has the seed {}; search for a \
+                 failing seed with `splitbrain sweep`, and pass that as SCENARIO@SEED\n",
                 resolved.seed.0
             ));
             Err(Code::NothingToRun)
