@@ -120,11 +120,15 @@ def test_a_recording_of_an_application_reproduces(released, packages, recording,
         assert now[field] == saved[field], field
 
     # An answer with rows has the id of their table, which each major version numbers differently.
+    # An error has its line in the server's source, which any version may move.
+    varying = ["Rows(1 row ("] if major_version(now) != major_version(saved) else []
+    if now["server"] != saved["server"]:
+        varying.append("SqlError(")
     for told, saved_hash, new_hash in zip(saved["told"], saved["word"], now["word"], strict=True):
         event = saved["strings"][told]
-        assert new_hash == saved_hash or "Rows(1 row (" in event, event
+        assert new_hash == saved_hash or any(text in event for text in varying), event
 
-    if major_version(now) == major_version(saved):
+    if now["word"] == saved["word"]:
         assert_identical_replay(released, recording, program=program)
 
 
