@@ -41,7 +41,7 @@ fn assert_equivalent(protocol: &str, check: &str, property: &str, step: &str, ru
         for seed in seed_range(amount(3, 100)).map(Seed) {
             let results = runner.judge(seed).1;
             let [built_in, rule] = [property, "rules.same"].map(|name| result(&results, name));
-            // A built-in check may count more as its exercise, such as a compensation without effect.
+            // A built-in check also counts cases that emit no event, such as an early compensation.
             let is_idle = !has_fixed_seeds() && matches!(rule.verdict, Verdict::NotExercised);
             if is_idle && matches!(built_in.verdict, Verdict::Holds) {
                 continue;
