@@ -109,6 +109,13 @@ fn mutate(text: &str, from: Index, length: usize, inserted: &str) -> String {
     before.copied().chain(inserted.chars()).chain(after.copied()).collect()
 }
 
+/// Whether `text` was decoded through a shorthand, which `ron` lacks: a node or a list of nodes
+/// without its variant, or one number for a pair.
+fn has_shorthand(text: &str, decoded: &str) -> bool {
+    let [text, decoded] = [text, decoded].map(|it| it.replace(' ', ""));
+    ["Node(", "Nodes(", "count:("].iter().any(|long| decoded.contains(long) && !text.contains(long))
+}
+
 const TOKENS: &str =
     "[(),:{}\\[\\]\"'a5 .-]{0,3}|Some|None|\\(\\)|\"5ms\"|5s|-1|1\\.5|/\\*|//|é|r#|true";
 
@@ -138,6 +145,7 @@ proptest! {
         ]"#;
         let text = mutate(FAULTS, from, length, &inserted);
         let [ours, theirs] = decode_with_both::<Vec<Fault>>(&text);
+        prop_assume!(!ours.as_ref().is_some_and(|decoded| has_shorthand(&text, decoded)));
         prop_assert_eq!(ours, theirs, "{}", text);
     }
 }
