@@ -219,5 +219,10 @@ corrections! {
         /// A power failure can leave any version of a sector since its last sync, and any subset of
         /// more than 64 sectors.
         AllCrashImages,
+
+        // The patterns
+
+        /// A primary refuses a session token for an entry that it has lost, instead of deferring it.
+        LostTokenRefused,
     }
 }

@@ -43,7 +43,7 @@
 //! This file is long because it holds the whole replication path, from the client to the replica.
 
 use crate::{
-    base::{debug_text::debug_text, ids::Lsn, settings::Described as _},
+    base::{debug_text::debug_text, ids::Lsn, model_version::Correction, settings::Described as _},
     engine::{
         api::{
             card::{Card, CardContext},
@@ -522,7 +522,13 @@ impl PrimaryReplica {
     /// Serves a request, or defers it until the primary holds a lease and has committed all entries
     /// from earlier terms.
     fn serve(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
-        if !self.may_serve(ctx) || self.is_deposed_by_token(op, ctx) {
+        if !self.may_serve(ctx) {
+            return self.deferred.push((op, operation));
+        }
+        if self.is_deposed_by_token(op, ctx) {
+            if self.has_lost(ctx.session_token(op)) && ctx.has(Correction::LostTokenRefused) {
+                return ctx.reply(op, Answer::NotDone);
+            }
             return self.deferred.push((op, operation));
         }
         match operation {
@@ -543,6 +549,13 @@ impl PrimaryReplica {
         ctx.config().reads == Reads::Token
             && LogPosition(self.last_led_term, self.commit_index).token() < ctx.session_token(op)
             && ctx.step(Step::HonourToken)
+    }
+
+    /// Returns whether a session token names an entry of this primary's own term beyond its log.
+    /// Only a loss of synced data explains that, so there may be no successor to wait for.
+    fn has_lost(&self, token: u64) -> bool {
+        let LogPosition(term, lsn) = LogPosition::from_token(token);
+        term == self.last_led_term && lsn > self.log.last()
     }
 
     fn serve_read(&mut self, op: OpId, key: u32, ctx: &mut Ctx<'_>) {

@@ -7,7 +7,10 @@
 //! ```
 
 use crate::pattern::{Pattern, assert_reach, check_seeds, swarm_seeds, violates};
-use splitbrain::base::ids::Seed;
+use splitbrain::{
+    base::ids::Seed,
+    engine::{events::operations::OpOutcome, observe::trace::Recording},
+};
 
 const REPLICAS: Pattern = Pattern { folder: "primary_replica", protocol: "PrimaryReplica" };
 
@@ -26,6 +29,30 @@ fn a_delayed_message_sent_before_a_crash_is_not_accepted_as_a_lease_or_heartbeat
     let seeds = swarm_seeds() / 5;
     let coverage = check_seeds(&REPLICAS.scenario("late_copies_keep_no_primary_alive", &[]), seeds);
     assert_eq!(coverage.exercised["one_primary"], seeds, "in each seed another node takes over");
+}
+
+#[test]
+fn a_primary_refuses_the_token_of_a_write_that_it_has_lost() {
+    const WRITE_THEN_READ: &str = r#"Requests([
+        (at: "100ms", node: "n1", ask: Write(key: 0, value: 1)),
+        (at: "400ms", node: "n1", ask: Read(key: 0)),
+    ])"#;
+    const WIPE: &str = r#"[
+        (id: "wiped", when: At("200ms"), do: Crash(node: Node("n1"), down: "10ms", disk: Wipe)),
+    ]"#;
+    for failover in ["Never", MONITORS] {
+        let protocol = format!("PrimaryReplica(reads: Token, failover: {failover})");
+        let sets = [("protocol", &*protocol), ("workload", WRITE_THEN_READ), ("faults", WIPE)];
+
+        let plan = REPLICAS.scenario("disks_that_forget", &sets);
+        let run = plan.runner().run(Seed(1), Recording::Full);
+        assert!(!violates("progress", &run.judgements), "{failover}");
+        assert!(matches!(run.history[1].ending, Some((_, OpOutcome::NotDone))), "{failover}");
+
+        let plan =
+            REPLICAS.scenario("disks_that_forget", &[&sets[..], &[("version", "4")]].concat());
+        assert!(violates("progress", &plan.runner().judge(Seed(1)).1), "{failover} in version 4");
+    }
 }
 
 /// Returns the name of a scenario that fails when the protocol step `step` is disabled.

@@ -157,10 +157,13 @@ impl<P: Protocol> Ctx<'_, P> {
     /// Identifies the connection to a node, which ends with its process. Returns `None` if the node is
     /// unreachable, in the model checker, and without `Correction::DelayedJoinIgnored`.
     pub(crate) fn connection_to(&mut self, node: NodeId) -> Option<u16> {
-        let core = self.core();
-        let is_known =
-            core.capture.is_none() && core.setup.script.version.has(Correction::DelayedJoinIgnored);
+        let is_known = self.core().capture.is_none() && self.has(Correction::DelayedJoinIgnored);
         self.probe(node).filter(|_| is_known)
+    }
+
+    /// Returns whether the run's version of the models has this correction.
+    pub(crate) fn has(&mut self, correction: Correction) -> bool {
+        self.core().setup.script.version.has(correction)
     }
 
     pub(crate) fn is_down(&mut self, node: NodeId) -> bool {

@@ -50,6 +50,10 @@ impl LogPosition {
     pub(super) fn token(self) -> u64 {
         u64::from(self.0.0) << 32 | u64::from(self.1.0)
     }
+
+    pub(super) fn from_token(token: u64) -> Self {
+        Self(Term((token >> 32) as u32), Lsn(token as u32))
+    }
 }
 
 /// A write in the log, with the id of its request.
