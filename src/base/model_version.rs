@@ -224,5 +224,10 @@ corrections! {
 
         /// A primary refuses a session token for an entry that it has lost, instead of deferring it.
         LostTokenRefused,
+
+        // The built-in SQL engine
+
+        /// An insert of several rows evaluates a row's values before the defaults of its other columns.
+        ValuesBeforeDefaults,
     }
 }

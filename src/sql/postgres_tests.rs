@@ -229,9 +229,28 @@ fn serializable_gives_the_recorded_answers_and_a_serial_order() {
     replay(Isolation::Serializable);
 }
 
+/// Returns the name, schedule and outcomes of each scripted case. The live test confirms them.
+fn fixed_cases() -> impl Iterator<Item = (&'static str, Schedule, Vec<String>)> {
+    hermitage::cases().chain(locking::cases()).chain([failed_inserts()])
+}
+
+fn failed_inserts() -> (&'static str, Schedule, Vec<String>) {
+    let table = [
+        "CREATE TABLE a (id serial PRIMARY KEY, s varchar(3));",
+        "INSERT INTO a (s) VALUES ('a');",
+    ];
+    let script = "
+        0 INSERT INTO a (s) VALUES (now()::text), ('b') => 0: !22001
+        1 INSERT INTO a (s) VALUES ('c') RETURNING id => 1: 1 id (2)
+        2 INSERT INTO a (s) VALUES (now()::text) => 2: !22001
+        1 INSERT INTO a (s) VALUES ('d') RETURNING id => 1: 1 id (4)";
+    let (schedule, lines) = hermitage::parse(Isolation::ReadCommitted, table, script);
+    ("a value that fails costs a sequence value only in an insert of one row", schedule, lines)
+}
+
 #[test]
 fn the_fixed_cases_have_the_outcomes_of_the_server() {
-    for (name, schedule, expected) in hermitage::cases().chain(locking::cases()) {
+    for (name, schedule, expected) in fixed_cases() {
         assert_eq!(schedule.run(&mut Model::new(&schedule, 0)).lines, expected, "{name}");
     }
 }
@@ -339,7 +358,7 @@ fn a_live_server_gives_the_same_answers() {
 
 /// Asserts that the server gives the answers that the scripted cases expect.
 fn assert_scripted_cases(server: &mut Server) {
-    for (name, schedule, expected) in hermitage::cases().chain(locking::cases()) {
+    for (name, schedule, expected) in fixed_cases() {
         assert_eq!(server.run(&schedule), expected, "{name}");
     }
     let (schedule, expected) = locking::reused_key();

@@ -321,7 +321,8 @@ impl Database for Model {
 
 /// Returns the keys in some columns that changes have taken from a table's rows. None has a NULL.
 fn removed_values(changes: &[RowChange], table: usize, columns: &[usize]) -> Vec<Vec<Value>> {
-    let values = |row: &Row| columns.iter().map(|column| row[*column].clone()).collect::<Vec<_>>();
+    let values =
+        |row: &Row| columns.iter().map(|column| row[*column].normalized()).collect::<Vec<_>>();
     let mut removed = Vec::new();
     for change in changes.iter().filter(|change| change.table == table) {
         let after = change.after.as_ref().map(values);

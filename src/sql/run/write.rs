@@ -41,7 +41,12 @@ impl<'a> Run<'a> {
         };
         match &write.change {
             Change::Insert(NewRows::Values(rows), on_conflict) => {
+                let is_scan =
+                    rows.len() > 1 && self.store.version.has(Correction::ValuesBeforeDefaults);
                 for assignments in rows {
+                    let scanned =
+                        if is_scan { self.scan_values(write, assignments)? } else { None };
+                    let assignments = scanned.as_ref().unwrap_or(assignments);
                     let row = self.insert(write, assignments, on_conflict.as_ref())?;
                     report(self, row)?;
                 }
@@ -113,6 +118,23 @@ impl<'a> Run<'a> {
             Change::Delete(_) => None,
         };
         updated.into_iter().flatten().try_for_each(|(column, value)| check(*column, value))
+    }
+
+    /// PostgreSQL runs a `VALUES` of several rows as a scan below the insert. A value that fails
+    /// therefore does so before the defaults of its row take a sequence value. Returns the row as
+    /// constants, or `None` if `check_constants` has covered all of it.
+    fn scan_values(&mut self, write: &Write, row: &Assignments) -> Step<Option<Assignments>> {
+        if row.iter().all(|(_, value)| value.is_constant()) {
+            return Ok(None);
+        }
+        let columns = &self.context.tables[write.table].columns;
+        let mut constants = Vec::with_capacity(row.len());
+        for (column, value) in row {
+            let value = self.evaluate(value)?;
+            columns[*column].declared.assign(value.clone())?;
+            constants.push((*column, Expr::Constant(value)));
+        }
+        Ok(Some(constants))
     }
 
     fn target_row(&self, write: &Write) -> Bound {

@@ -130,3 +130,13 @@ fn a_stored_text_counts_as_work_of_its_run_even_if_an_earlier_run_has_stored_it(
     assert_eq!(Symbol::new(&"x".repeat(4_000)).as_str().len(), 4_000);
     assert_eq!(work(4_000) - work(4), 999);
 }
+
+#[test]
+fn an_insert_of_several_rows_evaluates_defaults_first_only_in_earlier_versions() {
+    let table = "CREATE TABLE a (id serial PRIMARY KEY, s varchar(3))";
+    for (version, next_id) in [(ModelVersion::CURRENT, "1"), (ModelVersion::UNSTATED, "2")] {
+        let mut server = Server::of_version(table, version);
+        assert_eq!(server.autocommit("INSERT INTO a (s) VALUES (now()::text), ('b')"), "22001");
+        assert_eq!(server.autocommit("INSERT INTO a (s) VALUES ('c') RETURNING id"), next_id);
+    }
+}
