@@ -229,5 +229,10 @@ corrections! {
 
         /// An insert of several rows evaluates a row's values before the defaults of its other columns.
         ValuesBeforeDefaults,
+
+        // A real server
+
+        /// The trace hash omits where an error or a notice arose in the server's source.
+        SourceLocationsUnhashed,
     }
 }

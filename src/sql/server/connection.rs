@@ -186,12 +186,7 @@ impl Connection {
         }
         let is_own = pending == request::FLUSH && kind == response::READY;
         if !self.follow_wrapper(kind) && !is_own {
-            // The id of a table that the run creates depends on the runs before it.
-            match kind == response::ROW_DESCRIPTION && self.version.has(Correction::SharedBackends)
-            {
-                true => self.record(&message.columns()),
-                false => self.record(&message),
-            }
+            self.record_answer(&message);
             self.answer.messages.push(message);
         }
         needs_sync
@@ -290,6 +285,22 @@ impl Connection {
             _ => return false,
         }
         true
+    }
+
+    /// Adds a message to the answer's digest, without the parts that may differ in a replay.
+    fn record_answer(&mut self, message: &Message) {
+        match message.kind {
+            // The id of a table that the run creates depends on the runs before it.
+            response::ROW_DESCRIPTION if self.version.has(Correction::SharedBackends) => {
+                self.record(&message.columns());
+            }
+            response::ERROR | response::NOTICE
+                if self.version.has(Correction::SourceLocationsUnhashed) =>
+            {
+                self.record(&message.without_source_location());
+            }
+            _ => self.record(message),
+        }
     }
 
     fn record(&mut self, part: &impl serde::Serialize) {

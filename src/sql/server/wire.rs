@@ -150,6 +150,15 @@ impl Message {
         Self { kind: self.kind, body: fields.join(&0) }
     }
 
+    /// Returns an error or a notice without the file, line and routine of the server that raised it.
+    /// They change between the server's versions.
+    pub(super) fn without_source_location(&self) -> Self {
+        let fields = self.body.split(|byte| *byte == 0);
+        let is_location = |field: &[u8]| matches!(field.first(), Some(b'F' | b'L' | b'R'));
+        let fields: Vec<&[u8]> = fields.filter(|field| !is_location(field)).collect();
+        Self { kind: self.kind, body: fields.join(&0) }
+    }
+
     /// Returns a field of an error or a notice, such as `C` for the SQLSTATE.
     pub(crate) fn field(&self, code: u8) -> Option<String> {
         let field =
@@ -292,4 +301,17 @@ pub(super) fn encode<'a>(messages: impl IntoIterator<Item = &'a Message>) -> Vec
 /// Returns whether a server's messages leave their session outside a transaction.
 pub(crate) fn ends_idle(bytes: &[u8]) -> bool {
     bytes.ends_with(&[response::READY, 0, 0, 0, 5, b'I'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_loses_only_its_source_location() {
+        let located =
+            ["SERROR", "VERROR", "C23505", "MFailed", "Fnbtinsert.c", "L664", "Rcheck", ""];
+        let located = located.into_iter().fold(Message::new(response::ERROR), Message::text);
+        assert_eq!(located.without_source_location().body, Message::error("23505", "Failed").body);
+    }
 }
