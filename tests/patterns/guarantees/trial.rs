@@ -101,9 +101,9 @@ impl Trial {
         outcome
     }
 
-    /// Returns the properties that hold in a longer run, if a seed has ended with unfinished work.
-    /// Progress has no deadline, and a rare draw of timeouts causes a retry storm that drains slowly.
-    /// No fixed seed does, so there a slow recovery still fails.
+    /// Returns the liveness properties that hold in a longer run, if a seed has ended with unfinished
+    /// work. They have no deadline, and a rare draw of timeouts causes a retry storm that drains
+    /// slowly. No fixed seed does, so there a slow recovery still fails.
     fn holding_later(&self, seed: u64, results: &[CheckResult]) -> Vec<&'static str> {
         if has_fixed_seeds() || !violates("progress", results) {
             return Vec::new();
@@ -114,7 +114,10 @@ impl Trial {
         let plan = load(&Registry::built_in(), &self.plan.name, &text).expect("it still loads");
         let (_, later) = plan.runner().judge(Seed(seed));
         let holding = later.iter().filter(|result| matches!(result.verdict, Verdict::Holds));
-        holding.map(|result| result.property).collect()
+        let checkers = plan.checkers();
+        let is_liveness =
+            |property: &&str| checkers.iter().any(|it| it.eventual().contains(property));
+        holding.map(|result| result.property).filter(is_liveness).collect()
     }
 
     /// Saves the scenario and returns its path.
