@@ -12,7 +12,7 @@ use crate::{
     scenario::{plan::Plan, write::DraftSize},
     search::{
         fingerprint::Fingerprint,
-        shrink::{ShrinkContext, ShrinkResult, reduced_counts, shrink},
+        shrink::{FAULTS_REPLACED, ShrinkContext, ShrinkResult, reduced_counts, shrink},
     },
 };
 
@@ -60,8 +60,14 @@ fn header_comment(
     if !counts.is_empty() {
         lines.push(format!("Fewer nodes: {}. Other settings are unchanged.", counts.join(", ")));
     }
+    lines.extend(replaced_faults_note(shrunk).map(String::from));
     lines.extend(story(shrunk, fingerprint));
     lines
+}
+
+/// Returns the note for a result that lacks the faults that its original run needs.
+pub(crate) fn replaced_faults_note(shrunk: &ShrinkResult) -> Option<&'static str> {
+    shrunk.draft.story.iter().any(|line| line == FAULTS_REPLACED).then_some(FAULTS_REPLACED)
 }
 
 /// Returns the events that lead to the failure that shrinking kept, as unindented lines.

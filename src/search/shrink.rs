@@ -32,6 +32,7 @@ mod passes;
 mod retarget;
 mod timing;
 
+pub(crate) use cause::FAULTS_REPLACED;
 pub(crate) use nodes::reduced_counts;
 
 use super::{block::PanicCatcher, freeze};
@@ -54,7 +55,7 @@ pub use super::compat::shrink::*;
 /// The result of shrinking a failure.
 #[derive(Clone, Debug)]
 pub struct ShrinkResult {
-    /// The minimized scenario, without a header comment.
+    /// The minimized scenario. It has a header comment only if it lacks faults that the original needs.
     pub draft: Draft,
     /// The recorded run of the minimized scenario.
     pub seen: CapturedRun,
@@ -174,11 +175,12 @@ fn shrink_frozen(
         return Err(ShrinkError::NotFrozen(target.to_string()));
     }
     shrinker.runs = shrinker.runs.min(1); // Establishing the original's cause is not charged.
-    if shrinker.is_liveness {
-        shrinker.try_change(|draft| set_duration(draft, frozen.run_for * 2));
-    }
+    shrinker.prolong_for_liveness(frozen.run_for);
     shrinker.remove_classes_keeping_cause();
     shrinker.search(frozen.run_for);
+    if shrinker.remove_unneeded_faults(frozen.run_for) {
+        shrinker.best.story = vec![FAULTS_REPLACED.to_owned()];
+    }
     Ok(shrinker.finish(frozen))
 }
 
@@ -329,6 +331,13 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
+    /// Doubles the duration of a liveness failure, so that no candidate fails only by ending early.
+    fn prolong_for_liveness(&mut self, original_duration: Duration) {
+        if self.is_liveness {
+            self.try_change(|draft| set_duration(draft, original_duration * 2));
+        }
+    }
+
     /// Repeats the passes until none changes the scenario, and gives it its final duration.
     fn search(&mut self, original_duration: Duration) {
         while !self.must_stop() {

@@ -314,6 +314,38 @@ fn shrink_output_starts_with_the_violation_selected_by_keep() {
 
 #[test]
 #[ignore = "slow"]
+fn shrink_drops_a_fault_that_only_diverted_the_clients_and_says_so() {
+    let home = folder("diverted");
+    let failover = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("scenarios/primary_replica/an_asynchronous_failover_takes_back_writes.ron@2");
+    let (code, stdout, stderr) = call(
+        &home,
+        &[
+            "shrink",
+            failover.to_str().unwrap(),
+            "--set=protocol.replication=SemiSynchronous",
+            "--set=protocol.reads=AnyReplica",
+            "--output=s.ron",
+        ],
+    );
+    assert_eq!(code, Some(0), "{stdout}{stderr}");
+    assert!(stdout.contains("shrunk    to 0 faults, 2 requests; 1-minimal"), "{stdout}");
+    let note = "The original run needs its faults";
+    assert!(stdout.contains(note), "{stdout}");
+    assert!(fs::read_to_string(home.join("s.ron")).unwrap().contains(note));
+}
+
+#[test]
+fn shrink_and_why_name_the_seed_that_violates_nothing() {
+    let happy = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("{HAPPY}@7"));
+    for command in ["shrink", "why"] {
+        let (_, _, stderr) = call(&folder("no_violation"), &[command, happy.to_str().unwrap()]);
+        assert!(stderr.contains("violates nothing\nhelp: it has the seed 7;"), "{stderr}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_shrunk_scenario_is_reported_even_if_it_cannot_be_written() {
     let home = folder("unwritable");
     let window = "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron";

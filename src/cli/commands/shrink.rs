@@ -231,6 +231,9 @@ fn format_result(
     if !counts.is_empty() {
         lines += &format!("          fewer nodes: {}\n", counts.join(", "));
     }
+    if let Some(note) = shrunk::replaced_faults_note(shrunk) {
+        lines += &format!("          {note}\n");
+    }
     if arguments.verbose {
         lines += &format_details(selected, shrunk);
     }

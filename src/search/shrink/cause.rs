@@ -12,8 +12,9 @@
 //! Any extra request gives the second control another chance of a race. It therefore cannot keep a
 //! request or fault without which the violation has the same events at the same times.
 //!
-//! Limits: a frozen run can itself miss a control, because its clients no longer wait for responses.
-//! The control then applies from the first candidate that meets it, and a fault is kept regardless.
+//! A frozen run can itself miss a control: its clients no longer wait for responses, and go to the
+//! nodes to which a fault had driven them. The control then applies from the first candidate that
+//! meets it, and a fault is kept until then. If no candidate does, the result has no fault.
 
 use super::{SEED, Shrinker, judge};
 use crate::{
@@ -28,6 +29,10 @@ use std::sync::Arc;
 /// The seeds for rerunning a candidate with random values for its unscripted timers. The original
 /// seed is avoided because it would reproduce the original timer values.
 const REDRAW_SEEDS: [Seed; 2] = [Seed(u64::MAX), Seed(u64::MAX - 1)];
+
+/// The header comment of a result without faults, if the original run passes without its own.
+pub(crate) const FAULTS_REPLACED: &str =
+    "The original run needs its faults; this one replays their effect on requests and timing.";
 
 /// The results of the control runs, which check that a shrunk scenario fails for the same reason as
 /// the original. A check that does not apply counts as passed.
@@ -101,6 +106,19 @@ impl Shrinker<'_> {
             self.required = self.cause;
             self.remove_classes();
         }
+    }
+
+    /// Removes the faults of a result that also fails without them, since they would suggest a
+    /// cause that it does not have. Returns whether it has lost all of them.
+    pub(super) fn remove_unneeded_faults(&mut self, original_duration: Duration) -> bool {
+        if !self.checks.needs_faults || self.cause.needs_faults || self.must_stop() {
+            return false;
+        }
+        self.checks.needs_faults = false;
+        self.tried = Table::new();
+        self.prolong_for_liveness(original_duration);
+        self.search(original_duration);
+        self.best.faults.is_empty() && !self.has_message_fault(&self.best)
     }
 
     /// Returns whether the original failure requires a fault but `draft` injects none.

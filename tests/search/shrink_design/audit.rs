@@ -32,6 +32,9 @@ use std::sync::Arc;
 const TIMERS_MAX: usize = 4;
 const SAMPLES: u64 = 24;
 
+/// The report on a result without faults, if the whole script of the original needs none either.
+pub(super) const FAULTS_REPLACED: &str = "the script of the original fails without its faults";
+
 /// A failing run and the result of shrinking it.
 pub(super) struct Audit<'a> {
     pub(super) registry: &'a Registry,
@@ -270,7 +273,12 @@ impl Audit<'_> {
         if has_message_faults && !self.draft.script.messages.is_empty() {
             return Ok(());
         }
-        require(!self.draft.faults.is_empty(), || "no fault is left".to_owned())?;
+        if self.draft.faults.is_empty() {
+            let frozen = freeze(self.original, self.original_run).text();
+            let is_replaced =
+                fails_without_faults(&super::load_text(self.registry, &frozen), Seed(1));
+            return Err(if is_replaced { FAULTS_REPLACED } else { "no fault is left" }.to_owned());
+        }
         let fails = fails_without_faults(self.shrunk, Seed(1));
         require(!fails, || "it also fails without its faults".to_owned())
     }
