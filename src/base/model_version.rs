@@ -222,7 +222,7 @@ corrections! {
 
         // The patterns
 
-        /// A primary refuses a session token for an entry that it has lost, instead of deferring it.
+        /// A primary refuses a session token of its own term beyond its log, instead of deferring it.
         LostTokenRefused,
 
         // The built-in SQL engine

@@ -120,7 +120,7 @@ def test_a_recording_of_an_application_reproduces(released, packages, recording,
         assert now[field] == saved[field], field
 
     # An answer with rows has the id of their table, which each major version numbers differently.
-    # In the released models, an error's hash has its line in the server's source, which any version may move.
+    # In the released models, an error has its line in the server's source, which any version moves.
     varying = ["Rows(1 row ("] if major_version(now) != major_version(saved) else []
     if now["server"] != saved["server"]:
         varying.append("SqlError(")
