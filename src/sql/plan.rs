@@ -83,6 +83,16 @@ impl Function {
             _ => None,
         }
     }
+
+    /// Whether its result depends only on its arguments and the session's settings.
+    pub(super) fn is_pure(self) -> bool {
+        use Function::{AdvisoryLock, IsolationLevel, NextValue, Now, RandomUuid};
+        let reads_state = matches!(
+            self,
+            AdvisoryLock { .. } | IsolationLevel { .. } | NextValue(_) | Now | RandomUuid
+        );
+        !reads_state && self.subquery().is_none()
+    }
 }
 
 impl Expr {
@@ -98,20 +108,15 @@ impl Expr {
         }
     }
 
-    /// Whether PostgreSQL evaluates it when it plans the statement.
+    /// Whether it has one value for all rows and sessions.
     pub(super) fn is_constant(&self) -> bool {
-        use Function::{AdvisoryLock, IsolationLevel, NextValue, Now, RandomUuid};
         match self {
             // The text of a time depends on the session's settings.
-            Self::Constant(value) => !matches!(value, Value::Timestamp(_) | Value::Interval { .. }),
+            Self::Constant(value) => !value.is_time(),
             Self::Parameter(_) => true,
-            Self::Column(_)
-            | Self::Call(
-                AdvisoryLock { .. } | IsolationLevel { .. } | NextValue(_) | Now | RandomUuid,
-                _,
-            ) => false,
+            Self::Column(_) => false,
             Self::Call(function, arguments) => {
-                function.subquery().is_none() && arguments.iter().all(Self::is_constant)
+                function.is_pure() && arguments.iter().all(Self::is_constant)
             }
         }
     }

@@ -231,21 +231,33 @@ fn serializable_gives_the_recorded_answers_and_a_serial_order() {
 
 /// Returns the name, schedule and outcomes of each scripted case. The live test confirms them.
 fn fixed_cases() -> impl Iterator<Item = (&'static str, Schedule, Vec<String>)> {
-    hermitage::cases().chain(locking::cases()).chain([failed_inserts()])
+    hermitage::cases().chain(locking::cases()).chain(evaluation_cases())
 }
 
-fn failed_inserts() -> (&'static str, Schedule, Vec<String>) {
+/// Returns the cases that show when a value that does not fit its column fails.
+fn evaluation_cases() -> [(&'static str, Schedule, Vec<String>); 2] {
     let table = [
         "CREATE TABLE a (id serial PRIMARY KEY, s varchar(3));",
         "INSERT INTO a (s) VALUES ('a');",
     ];
-    let script = "
+    let inserts = "
         0 INSERT INTO a (s) VALUES (now()::text), ('b') => 0: !22001
         1 INSERT INTO a (s) VALUES ('c') RETURNING id => 1: 1 id (2)
         2 INSERT INTO a (s) VALUES (now()::text) => 2: !22001
         1 INSERT INTO a (s) VALUES ('d') RETURNING id => 1: 1 id (4)";
-    let (schedule, lines) = hermitage::parse(Isolation::ReadCommitted, table, script);
-    ("a value that fails costs a sequence value only in an insert of one row", schedule, lines)
+    let updates = "
+        0 UPDATE a SET s = (interval '1 second')::text WHERE id = 9 => 0: 0
+        0 UPDATE a SET s = interval '1 second' WHERE id = 9 => 0: 0
+        0 UPDATE a SET s = (timestamptz '2020-01-01' + interval '1 day' IS NULL)::text WHERE id = 9 => 0: 0
+        0 UPDATE a SET s = (interval '1 second' > interval '1 day')::text WHERE id = 9 => 0: !22001";
+    [
+        ("a value that fails costs a sequence value only in an insert of one row", inserts),
+        ("a constant fails without a row, unless it depends on the session's settings", updates),
+    ]
+    .map(|(name, script)| {
+        let (schedule, lines) = hermitage::parse(Isolation::ReadCommitted, table, script);
+        (name, schedule, lines)
+    })
 }
 
 #[test]

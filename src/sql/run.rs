@@ -8,6 +8,7 @@
 //! Limits: each visited row and each operation is a step, and a statement has `WORK_MAX` of them.
 
 mod choices;
+mod folding;
 mod incremental;
 mod lock;
 mod scan;

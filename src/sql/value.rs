@@ -236,6 +236,10 @@ impl Value {
         matches!(self, Self::Null)
     }
 
+    pub(super) fn is_time(&self) -> bool {
+        matches!(self, Self::Timestamp(_) | Self::Interval { .. })
+    }
+
     pub(super) fn kind(&self) -> Type {
         match self {
             Self::Null => Type::Unknown,

@@ -82,61 +82,6 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// PostgreSQL converts constants and parameters when it plans a statement. One that does not fit
-    /// its column therefore fails before any wait or sequence value, even if no row is written.
-    fn check_constants(&mut self, write: &Write) -> Step<()> {
-        let plan = self.plan;
-        let columns = &self.context.tables[write.table].columns;
-        let mut check = |column: usize, value: &Expr| -> Step<()> {
-            if value.is_constant() {
-                columns[column].declared.assign(self.evaluate(value)?)?;
-            }
-            Ok(())
-        };
-        let updated = match &write.change {
-            Change::Insert(rows, on_conflict) => {
-                match rows {
-                    NewRows::Values(rows) => rows
-                        .iter()
-                        .flatten()
-                        .try_for_each(|(column, value)| check(*column, value))?,
-                    NewRows::Select(index, targets) => {
-                        // A select with further stages is planned apart from its INSERT.
-                        let select = &plan.selects[*index];
-                        let is_merged = select.order.is_empty()
-                            && select.limit.is_none()
-                            && select.grouping.is_none()
-                            && select.locking.is_none()
-                            && !select.is_distinct;
-                        let mut pairs = targets.iter().zip(&select.outputs).filter(|_| is_merged);
-                        pairs.try_for_each(|(column, value)| check(*column, value))?;
-                    }
-                }
-                on_conflict.as_ref().and_then(|on| Some(&on.update.as_ref()?.assignments))
-            }
-            Change::Update(_, assignments) => Some(assignments),
-            Change::Delete(_) => None,
-        };
-        updated.into_iter().flatten().try_for_each(|(column, value)| check(*column, value))
-    }
-
-    /// PostgreSQL runs a `VALUES` of several rows as a scan below the insert. A value that fails
-    /// therefore does so before the defaults of its row take a sequence value. Returns the row as
-    /// constants, or `None` if `check_constants` has covered all of it.
-    fn scan_values(&mut self, write: &Write, row: &Assignments) -> Step<Option<Assignments>> {
-        if row.iter().all(|(_, value)| value.is_constant()) {
-            return Ok(None);
-        }
-        let columns = &self.context.tables[write.table].columns;
-        let mut constants = Vec::with_capacity(row.len());
-        for (column, value) in row {
-            let value = self.evaluate(value)?;
-            columns[*column].declared.assign(value.clone())?;
-            constants.push((*column, Expr::Constant(value)));
-        }
-        Ok(Some(constants))
-    }
-
     fn target_row(&self, write: &Write) -> Bound {
         self.slots[write.slot].clone().expect("the row is in its slot")
     }
