@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A state repeats another for a group if the actors take the same paths, and change the same
-//! columns, in every serial order. A state next to a limit never does: a check before an atomic
-//! decrement oversells only at the last item.
+//! columns, in every serial order, and the order decides the same values. A state next to
+//! a limit never does: a check before an atomic decrement oversells only at the last item.
 
 use super::{
     Participant, Search, Stage,
@@ -165,12 +165,11 @@ impl Search<'_> {
 
     /// Returns `None` unless each serial order has run to its end.
     fn paths_of(&self, group: &Group) -> Option<Vec<Paths>> {
-        let mut paths = Vec::new();
+        let mut orders = Vec::new();
         for run in self.serial_orders(group) {
-            let outcome = self.known_outcome(&run)?.ok()?;
-            paths.push(outcome.is_complete.then(|| outcome.paths())?);
+            orders.push(self.known_outcome(&run)?.ok().filter(|outcome| outcome.is_complete)?);
         }
-        Some(paths)
+        Some(Paths::of_orders(&orders))
     }
 
     /// Returns whether a group repeats a precedent. If it does not, it becomes one.

@@ -128,6 +128,44 @@ fn assert_reductions_lose_nothing(systems: &[String]) {
     assert_eq!(results.into_iter().flat_map(|(lost, ..)| lost).collect::<Vec<_>>(), [""; 0]);
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_later_state_is_tried_if_only_there_the_order_decides_a_value() {
+    // The level is the same for the first three executions, so only a later race can make it stale.
+    const STOCK: &str =
+        "CREATE TABLE stock (id int PRIMARY KEY, n int); INSERT INTO stock VALUES (1, 0);
+        CREATE TABLE orders (n int);";
+    const READ: &str = r#"Sql("SELECT n FROM stock"), Let({"level": "$n / 3"})"#;
+    const STORE: &str = r#"Sql("INSERT INTO orders VALUES ($level)")"#;
+    const COPY: &str = r#"Sql("INSERT INTO orders SELECT n / 3 FROM stock")"#;
+    const COUNT: &str = r#"Sql("UPDATE stock SET n = n + 1 RETURNING n")"#;
+    const STORE_COUNT: &str = r#"Sql("INSERT INTO orders VALUES ($n + 100)")"#;
+    const CHARGE: &str = r#"Call(to: "psp.charge", idempotency_key: "request")"#;
+    const PROVIDER: &str = r#"race: (crashes: Off),
+        externals: {"psp": (operations: {"charge": (parameters: ["level"])}, idempotency_keys: "24h")},"#;
+    let act = |actions: String| format!(r#"(on: Request("act"), do: [{actions}])"#);
+    let timer =
+        format!(r#"(on: Timer(name: "t", every: "1s"), do: [Transaction([{COPY}, {COUNT}])])"#);
+
+    for (name, handlers, more, subject) in [
+        ("read", act(format!("Transaction([{READ}, {STORE}, {COUNT}])")), "", "orders.n"),
+        ("copied", act(format!("Transaction([{COPY}, {COUNT}])")), "", "orders.n"),
+        ("two_rows", act(format!("Transaction([{COPY}, {COUNT}, {STORE_COUNT}])")), "", "orders.n"),
+        ("timer", format!("{}, {timer}", act(COUNT.to_owned())), "", "orders.n"),
+        (
+            "sent",
+            act(format!("Transaction([{READ}, {COUNT}]), {CHARGE}")),
+            PROVIDER,
+            "psp.charge.level",
+        ),
+    ] {
+        let file =
+            Model { schema: STOCK, handlers: &handlers, more }.save(&format!("level_{name}"));
+        let (found, _) = subjects(&file);
+        assert!(found.contains(&format!(r#""error" "serial" "{subject}""#)), "{name}: {found:?}");
+    }
+}
+
 /// Returns a handler of up to four steps, which may be in a transaction, and then begin with a lock.
 fn generated_handler(number: u64, name: &str) -> String {
     let draw =

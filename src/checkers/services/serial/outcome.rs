@@ -7,6 +7,7 @@
 mod accesses;
 mod equivalence;
 mod reader;
+mod variation;
 
 pub(super) use accesses::Access;
 pub(crate) use equivalence::Paths;

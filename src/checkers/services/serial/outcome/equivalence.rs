@@ -6,12 +6,15 @@
 //!   equivalent_holds    the same actors, held later in the same transaction
 //! ```
 
-use super::{Access, Answer, Execution, Outcome, Role, WrittenRow};
+use super::{
+    Access, Answer, Execution, Outcome, Role, WrittenRow,
+    variation::{Source, Variation},
+};
 use crate::{
     base::order::Order as _, blueprint::schedule::Point, checkers::prelude::*,
     vocabulary::accesses::AccessKind,
 };
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// Code tells no row, one row and several apart, and a table that grows must not change a path.
 const DISTINCT_ROWS_MAX: u64 = 2;
@@ -25,11 +28,21 @@ pub(crate) struct Paths {
     effects: Vec<&'static str>,
 }
 
+impl Paths {
+    /// Returns those of each serial order of the same actors from the same state.
+    pub(crate) fn of_orders(orders: &[Arc<Outcome>]) -> Vec<Self> {
+        let variation = Variation::of(orders);
+        orders.iter().map(|outcome| outcome.paths(&variation)).collect()
+    }
+}
+
 #[derive(PartialEq, Eq)]
 struct Path {
     handler: &'static str,
     answer: Option<Answer>,
     accesses: Vec<PathStep>,
+    /// Where its values depend on the serial order.
+    varying: BTreeSet<Source>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -114,13 +127,13 @@ impl Outcome {
         copy
     }
 
-    pub(crate) fn paths(&self) -> Paths {
+    fn paths<'a>(&'a self, variation: &Variation<'a>) -> Paths {
         let mut racers = Vec::new();
         let mut executions = Vec::new();
         for (index, execution) in self.executions.iter().enumerate() {
             if execution.racer.is_some() {
                 racers.push(execution);
-                executions.push(self.path_of(index));
+                executions.push(self.path_of(index, variation));
             }
         }
         let start = racers.first().map_or(Time::ZERO, |first| first.start.at);
@@ -137,7 +150,7 @@ impl Outcome {
         Paths { executions, rows, effects: effects.map(|effect| effect.name).collect() }
     }
 
-    fn path_of(&self, index: usize) -> Path {
+    fn path_of<'a>(&'a self, index: usize, variation: &Variation<'a>) -> Path {
         let accesses = self.accesses_of(index).map(|access| PathStep {
             shape: access.began.shape,
             rows: access.rows().map(|rows| rows.min(DISTINCT_ROWS_MAX)),
@@ -145,7 +158,8 @@ impl Outcome {
         });
         let execution = &self.executions[index];
         let answer = execution.answer().cloned();
-        Path { handler: execution.handler, answer, accesses: accesses.collect() }
+        let varying = variation.varying(execution);
+        Path { handler: execution.handler, answer, accesses: accesses.collect(), varying }
     }
 
     /// Returns the later holds that give the same outcome as the one hold of this run.
