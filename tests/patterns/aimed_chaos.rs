@@ -330,7 +330,8 @@ impl Cause {
                 format!(
                     "SELECT f.request FROM {handler}.started f WHERE NOT EXISTS (
                         SELECT 1 FROM {handler}.succeeded s, faults.ended e
-                        WHERE s.request = f.request AND s.at <= e.at + interval '{deadline}')"
+                        WHERE s.request = f.request
+                            AND s.at <= greatest(f.at, e.at) + interval '{deadline}')"
                 ),
                 format!(
                     "NOT EXISTS (SELECT 1 FROM {handler}.succeeded s WHERE s.request = f.request)
