@@ -70,6 +70,24 @@ fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     OUTBOX.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
+#[test]
+fn a_delayed_request_to_join_is_no_failed_delivery_during_a_partition() {
+    const CUT: &str = r#"[(id: "cut", when: At("190ms"),
+        do: CutOneWay(from: Nodes(["broker"]), to: Nodes(["consumer"]), for: "200ms"))]"#;
+    const LATE_JOIN: &str = r#"[(from: "consumer", to: "broker", label: "Broker.Poll", topic: 1, fate: Takes("280ms"))]"#;
+    for (version, is_lost) in [("4", true), ("5", false)] {
+        let sets = [
+            ("protocol.broker.dead_letters", "After(1)"),
+            ("faults", CUT),
+            ("script.messages", LATE_JOIN),
+            ("version", version),
+        ];
+        let plan = OUTBOX.scenario("a_late_poll_counts_as_a_death", &sets);
+        let (_, results) = plan.runner().judge(Seed(1));
+        assert_eq!(results.iter().any(is_violated), is_lost, "version {version}");
+    }
+}
+
 fn explore(
     overrides: &[(&str, &str)],
     operations: usize,

@@ -19,7 +19,7 @@ use super::{
     Batch, Broker, BrokerConfig, DeadLetters, EXPIRED_SUSPECTS, GroupId, Host, MembershipStatus,
     Message, Offset, Partition, Position, Record, Timer, TopicId, is_step_enabled,
 };
-use crate::{base::table::Set, blocks::prelude::*};
+use crate::{base::table::Set, blocks::prelude::*, engine::api::program::PeerConnection};
 use serde::Serialize;
 
 /// The volatile state of a consumer group.
@@ -48,7 +48,7 @@ struct DeliveredBatch {
     polled: bool,
     /// The consumer's connection at the time of sending, if it is known.
     #[serde(skip_serializing)]
-    connection: Option<u16>,
+    connection: Option<PeerConnection>,
 }
 
 /// A consumer: its group and its node.

@@ -97,6 +97,14 @@ pub(crate) enum Liveness {
     Off,
 }
 
+/// The state of the connection to a node, with the node's incarnation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PeerConnection {
+    Open(u16),
+    /// The node is down.
+    Closed(u16),
+}
+
 impl<P: Protocol> Ctx<'_, P> {
     /// Returns the event that this handler handles. Call it before any effect.
     pub(crate) fn handled_event(&mut self) -> EventId {
@@ -154,11 +162,20 @@ impl<P: Protocol> Ctx<'_, P> {
         (is_reachable && !runtime.is_down()).then_some(runtime.incarnation)
     }
 
-    /// Identifies the connection to a node, which ends with its process. Returns `None` if the node is
-    /// unreachable, in the model checker, and without `Correction::DelayedJoinIgnored`.
-    pub(crate) fn connection_to(&mut self, node: NodeId) -> Option<u16> {
-        let is_known = self.core().capture.is_none() && self.has(Correction::DelayedJoinIgnored);
-        self.probe(node).filter(|_| is_known)
+    /// Identifies the connection to a node, which outlasts a partition and ends with its process.
+    /// Returns `None` in the model checker, and where the run's version of the models does not know it.
+    pub(crate) fn connection_to(&mut self, node: NodeId) -> Option<PeerConnection> {
+        if self.core().capture.is_some() || !self.has(Correction::DelayedJoinIgnored) {
+            return None;
+        }
+        if !self.has(Correction::DelayedJoinIgnoredInOutage) {
+            return self.probe(node).map(PeerConnection::Open);
+        }
+        let runtime = self.core().runtime(node);
+        Some(match runtime.is_down() {
+            true => PeerConnection::Closed(runtime.incarnation),
+            false => PeerConnection::Open(runtime.incarnation),
+        })
     }
 
     /// Returns whether the run's version of the models has this correction.

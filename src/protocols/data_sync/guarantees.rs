@@ -83,7 +83,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 settings: "broker: (dead_letters: After(4) or fewer)",
                 faults: &[],
                 why: "The broker counts each crash of a replica as a failed delivery, and dead-letters \
-                      the event after a few. Before version 4, it also counts a delayed poll.",
+                      the event after a few. Before version 5, it may count a delayed poll too.",
                 shown: ViolationEvidence::By(&["data_sync/a_late_poll_loses_a_row@1"]),
             },
         ),

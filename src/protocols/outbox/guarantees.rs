@@ -183,7 +183,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 settings: "broker: (dead_letters: After(4) or fewer)",
                 faults: &[],
                 why: "The broker counts each crash of a consumer as a failed delivery, and dead-letters \
-                      the event after a few. Before version 4, it also counts a delayed poll.",
+                      the event after a few. Before version 5, it may count a delayed poll too.",
                 shown: ViolationEvidence::By(&["outbox/a_late_poll_counts_as_a_death@1"]),
             },
         ),
