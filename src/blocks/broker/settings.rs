@@ -173,7 +173,7 @@ impl Settings {
     }
 
     /// Returns whether an idempotent producer gets a new id after a crash.
-    pub(super) fn ends_session_on_crash(&self) -> bool {
+    pub(crate) fn ends_session_on_crash(&self) -> bool {
         (self.producers, self.sessions) == (Producers::Idempotent, ProducerIdLifetime::EndWithCrash)
     }
 

@@ -144,16 +144,24 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |config| {
-                config.broker.retention != Retention::Forever
-                    && config.broker.unread == UnreadPolicy::Drop
-            },
+            drops_unread_events,
             Exception {
                 breaks: &["publication.no_loss"],
                 settings: "broker: (retention: any but Forever, unread: Drop)",
                 faults: &[],
                 why: "The broker deletes events before a slow consumer has read them.",
                 shown: ViolationEvidence::By(&["outbox/retention_shorter_than_downtime@1"]),
+            },
+        ),
+        (
+            |config| drops_unread_events(config) && may_store_twice(config),
+            Exception {
+                breaks: &["publication.order"],
+                settings: "broker: (retention: any but Forever, unread: Drop), and producers: Plain, sessions: EndWithCrash or relays: 2 or more",
+                faults: &[],
+                why: "If an event expires unread and the broker stores it again, the consumer gets \
+                      it after later ones.",
+                shown: ViolationEvidence::By(&["outbox/an_expired_event_returns_late@1"]),
             },
         ),
         (
@@ -235,6 +243,17 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
 
 /// The longest head-of-line blocking under which events are still guaranteed to arrive in time.
 const DELAY_MAX: Duration = Duration::from_millis(200);
+
+fn drops_unread_events(config: &Config) -> bool {
+    config.broker.retention != Retention::Forever && config.broker.unread == UnreadPolicy::Drop
+}
+
+/// The broker recognizes a repeated event only under the same producer id.
+fn may_store_twice(config: &Config) -> bool {
+    config.broker.producers == Producers::Plain
+        || config.broker.ends_session_on_crash()
+        || config.relays > 1
+}
 
 /// Returns the timeout of a `GapAware` cursor, if slow transactions can cause gaps.
 fn gap_timeout(config: &Config) -> Option<Duration> {
