@@ -222,6 +222,8 @@ corrections! {
 
         // The patterns
 
+        /// A consumer's crash fails one delivery, even if its late polls have drawn further batches.
+        CrashFailsOneDelivery,
         /// A broker also ignores a delayed request to join from a member that it cannot reach.
         DelayedJoinIgnoredInOutage,
         /// A primary refuses a session token of its own term beyond its log, instead of deferring it.

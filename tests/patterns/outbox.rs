@@ -88,6 +88,19 @@ fn a_delayed_request_to_join_is_no_failed_delivery_during_a_partition() {
     }
 }
 
+#[test]
+fn a_crash_fails_one_delivery_although_a_late_poll_draws_another() {
+    const CRASH: &str = r#"[(id: "crash", when: Before(event: Deliver("Broker.Batch"), node: "consumer"),
+        do: Crash(node: Actor, down: "600ms"))]"#;
+    const LATE_POLL: &str = r#"[(from: "consumer", to: "broker", label: "Broker.Poll", topic: 1, nth: 5, fate: Takes("450ms"))]"#;
+    for (version, is_lost) in [("4", true), ("5", false)] {
+        let sets = [("faults", CRASH), ("script.messages", LATE_POLL), ("version", version)];
+        let plan = OUTBOX.scenario("a_late_poll_counts_as_a_death", &sets);
+        let (_, results) = plan.runner().judge(Seed(1));
+        assert_eq!(results.iter().any(is_violated), is_lost, "version {version}");
+    }
+}
+
 fn explore(
     overrides: &[(&str, &str)],
     operations: usize,

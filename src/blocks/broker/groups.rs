@@ -19,7 +19,11 @@ use super::{
     Batch, Broker, BrokerConfig, DeadLetters, EXPIRED_SUSPECTS, GroupId, Host, MembershipStatus,
     Message, Offset, Partition, Position, Record, Timer, TopicId, is_step_enabled,
 };
-use crate::{base::table::Set, blocks::prelude::*, engine::api::program::PeerConnection};
+use crate::{
+    base::{model_version::Correction, table::Set},
+    blocks::prelude::*,
+    engine::api::program::PeerConnection,
+};
 use serde::Serialize;
 
 /// The volatile state of a consumer group.
@@ -33,6 +37,9 @@ pub(super) struct Group {
     /// The end offset of the suspected poison events. Uncommitted events before it are delivered
     /// one at a time.
     suspects: Table<Partition, Offset>,
+    /// For each consumer, the connection after its latest crash that has failed a delivery.
+    #[serde(skip_serializing)]
+    counted_crashes: Table<NodeId, PeerConnection>,
 }
 
 /// The last batch sent from a partition.
@@ -375,13 +382,21 @@ impl<E: Clone> Broker<E> {
         ctx: &mut Ctx<'_, P>,
     ) {
         let Some(group_state) = self.groups.get_mut(&group) else { return };
+        let counted_crash = group_state.counted_crashes.get(&node).copied();
         let mut lost = Vec::new();
         for (&partition, delivered) in &mut group_state.delivered {
             let at = Position { partition, offset: self.durable_state.committed(group, partition) };
             if delivered.consumer == Some(node) {
                 delivered.consumer = None;
-                if at.offset < delivered.end {
+                // A late poll of a dead consumer draws a batch that nothing can receive.
+                let is_counted = counted_crash.is_some() && delivered.connection == counted_crash;
+                if at.offset < delivered.end && !is_counted {
                     lost.push((at, delivered.end));
+                    if let Some(connection) = delivered.connection
+                        && ctx.has(Correction::CrashFailsOneDelivery)
+                    {
+                        group_state.counted_crashes.insert(node, connection.closed());
+                    }
                 }
             }
         }

@@ -105,6 +105,16 @@ pub(crate) enum PeerConnection {
     Closed(u16),
 }
 
+impl PeerConnection {
+    /// Returns its state once the node is down. A crash starts the next incarnation.
+    pub(crate) fn closed(self) -> Self {
+        match self {
+            Self::Open(incarnation) => Self::Closed(incarnation.wrapping_add(1)),
+            Self::Closed(_) => self,
+        }
+    }
+}
+
 impl<P: Protocol> Ctx<'_, P> {
     /// Returns the event that this handler handles. Call it before any effect.
     pub(crate) fn handled_event(&mut self) -> EventId {
