@@ -28,8 +28,13 @@ use std::collections::BTreeMap;
 const UNKNOWN_REASONS: [&str; 4] =
     ["a retry", "still running", "branch or loop", "meant to succeed"];
 
-/// Systems with a rare case: a success after a write has failed for a missing field.
-const RARE: [u64; 1] = [1856];
+/// Systems with a rare case.
+const RARE: [u64; 4] = [
+    1856,          // A success after a write has failed for a missing field.
+    1_003_905,     // A retry is refused after a loop has sent its first event.
+    1_009_828,     // A captured write is lost and made again.
+    2_225_603_877, // An event of a branch is never consumed, and its write is lost.
+];
 
 #[test]
 #[ignore = "slow"]
@@ -55,6 +60,11 @@ fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
                 Some(Verdict::Unknown(reason)) => {
                     reason.contains("branch or loop")
                         && design.stages.iter().any(Stage::can_be_undecided)
+                }
+                Some(Verdict::Violated(_))
+                    if loss.is_none() && property == "end_to_end.no_orphans" =>
+                {
+                    audit::has_ambiguous_event(&design, &outcome)
                 }
                 _ => violates(property, &results) == loss.is_some(),
             };

@@ -46,6 +46,17 @@ pub(super) fn first_violations(
     ]
 }
 
+/// Returns whether a relayed write was lost and then made again with the same stamp. The audit cannot
+/// tell from which of the two commits its event stems.
+pub(super) fn has_ambiguous_event(design: &Design, outcome: &Outcome) -> bool {
+    let audit = Audit { design, outcome };
+    let is_relayed =
+        |stage: &&Stage| matches!(stage.output, Some(Output::Outbox | Output::Capture));
+    design.stages.iter().filter(is_relayed).any(|stage| {
+        audit.stored_writes(stage).iter().any(|write| audit.has_lost_commit(stage, write))
+    })
+}
+
 struct Audit<'a> {
     design: &'a Design,
     outcome: &'a Outcome,
@@ -173,14 +184,23 @@ impl Audit<'_> {
         }
         match stage.output {
             None => Vec::new(),
+            // An event of a branch or loop is owed once it is published, even if its write is lost.
+            Some(Output::PublishAfter)
+                if matches!(stage.nesting, Nesting::If | Nesting::ForEach) =>
+            {
+                [writes, published].concat()
+            }
             Some(Output::Outbox | Output::Capture | Output::PublishAfter) => writes,
             Some(Output::PublishFirst) => published,
             Some(Output::PublishAfterCall) => {
                 let mut refusals = self.stage_events("failed", stage);
                 refusals.retain(|failure| failure.fields["reason"] == "refused");
                 let input = stage.input_field();
+                let stamp = stage.stamp_field();
+                // The refusal of a retry does not excuse the rest of a loop that had begun to send.
                 writes.retain(|write| {
                     find_by_field(&refusals, &input, &write.fields[&input]).is_none()
+                        || find_by_field(&published, &stamp, &write.fields[&stamp]).is_some()
                 });
                 [writes, published].concat()
             }
