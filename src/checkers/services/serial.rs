@@ -18,7 +18,7 @@ pub(crate) use explanation::{Explanation, Insertion, Step};
 pub(crate) use judge::{
     Acceptance, Breach, Caveats, Damage, Detour, Judgement, judge, orders, placements,
 };
-pub(crate) use outcome::{Answer, Outcome, Paths, Role};
+pub(crate) use outcome::{Answer, Outcome, Paths, Role, Variation};
 
 use crate::{
     base::{symbol::Symbol, text::plural::plural},

@@ -16,7 +16,7 @@ use crate::{
     blueprint::schedule::{CrashFindings, Schedule, SerialOrder},
     checkers::{
         FindingKind,
-        serial::{self, Judgement, NO_NEW_ERRORS, NOT_RUN, Outcome, judge},
+        serial::{self, Judgement, NO_NEW_ERRORS, NOT_RUN, Outcome, Variation, judge},
     },
     scenario::schedules::describe_exception,
     search::prelude::*,
@@ -137,6 +137,9 @@ impl Attempt {
 
         for cause in &mut trial.causes {
             cause.references = lookups.found.keys().cloned().collect();
+        }
+        if !self.schedule.holds.is_empty() {
+            trial.values = Variation::of(&self.outcome);
         }
         if let (Ok(outcome), [hold]) = (&self.outcome, &self.schedule.holds[..])
             && trial.is_clean()

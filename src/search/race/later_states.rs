@@ -6,17 +6,18 @@
 //!
 //! A state repeats another for a group if the actors take the same paths, and change the same
 //! columns, in every serial order, and the order decides the same values. A state next to
-//! a limit never does: a check before an atomic decrement oversells only at the last item.
+//! a limit never does: a check before an atomic decrement oversells only at the last item. Nor does
+//! any state if the group's schedules have read an intermediate value, which a limit may test.
 
 use super::{
-    Participant, Search, Stage,
+    Case, Participant, Search, Stage,
     case::State,
     groups::{self, Group, Profiles},
     serial_runs::{Purpose, Reference, SerialRun},
 };
 use crate::{
     blueprint::schedule::SerialOrder,
-    checkers::serial::{self, Paths},
+    checkers::serial::{self, Paths, Variation},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,8 +44,17 @@ pub(super) struct Precedents(BTreeMap<Vec<Participant>, Vec<Precedent>>);
 
 struct Precedent {
     group: Group,
-    /// One for each serial order. Those of the initial state are found when they are first needed.
-    paths: Option<Vec<Paths>>,
+    /// Those of the initial state are found when they are first needed.
+    orders: Option<SerialOrders>,
+    /// What its schedules have read.
+    reads: Variation,
+}
+
+/// What a group's actors do one at a time.
+struct SerialOrders {
+    /// One for each order.
+    paths: Vec<Paths>,
+    values: Variation,
 }
 
 impl Precedents {
@@ -54,9 +64,19 @@ impl Precedents {
         }
     }
 
-    fn add(&mut self, group: &Group, paths: Option<Vec<Paths>>) {
-        let precedent = Precedent { group: group.clone(), paths };
+    fn add(&mut self, group: &Group, orders: Option<SerialOrders>) {
+        let precedent = Precedent { group: group.clone(), orders, reads: Variation::default() };
         self.0.entry(group.together.clone()).or_default().push(precedent);
+    }
+
+    /// Notes what a schedule has read, if its group is a precedent.
+    pub(super) fn add_reads(&mut self, case: &Case, values: Variation) {
+        let mut precedents = self.0.get_mut(&case.together).into_iter().flatten();
+        if let Some(own) =
+            precedents.find(|it| it.group.state == case.state && it.group.has_holds())
+        {
+            own.reads.add_reads(values);
+        }
     }
 
     /// Lists those that differ from a group only in the requests that have run before.
@@ -115,16 +135,19 @@ impl Search<'_> {
             if 0 < self.runs.remaining() {
                 self.run_serial_orders(batch);
             }
-            let mut new = Vec::new();
-            for group in batch {
-                if self.is_repetition(group) && limits.iter().all(|(it, _)| *it != group.state) {
-                    self.result.equivalent += group.interferences.len() as u64;
-                    self.has_repeated_state = true;
-                } else {
-                    new.push(group.clone());
-                }
-            }
+            let (similar, new): (Vec<Group>, Vec<Group>) =
+                batch.iter().cloned().partition(|group| {
+                    self.is_repetition(group) && limits.iter().all(|(it, _)| *it != group.state)
+                });
+            // A precedent may be among the new groups, and its reads are known only once it has run.
             self.try_groups(Stage::LaterStates, new);
+            let (needed, repeated): (Vec<Group>, Vec<Group>) =
+                similar.into_iter().partition(|group| self.has_read_intermediate_value(group));
+            for group in repeated {
+                self.result.equivalent += group.interferences.len() as u64;
+                self.has_repeated_state = true;
+            }
+            self.try_groups(Stage::LaterStates, needed);
         }
     }
 
@@ -132,7 +155,7 @@ impl Search<'_> {
     fn run_serial_orders(&mut self, groups: &[Group]) {
         let mut runs = Vec::new();
         for group in groups {
-            let unknown = self.precedents.like(group).filter(|it| it.paths.is_none());
+            let unknown = self.precedents.like(group).filter(|it| it.orders.is_none());
             for group in unknown.map(|precedent| &precedent.group).chain([group]) {
                 runs.extend(self.serial_orders(group));
             }
@@ -164,12 +187,30 @@ impl Search<'_> {
     }
 
     /// Returns `None` unless each serial order has run to its end.
-    fn paths_of(&self, group: &Group) -> Option<Vec<Paths>> {
+    fn orders_of(&self, group: &Group) -> Option<SerialOrders> {
         let mut orders = Vec::new();
         for run in self.serial_orders(group) {
             orders.push(self.known_outcome(&run)?.ok().filter(|outcome| outcome.is_complete)?);
         }
-        Some(Paths::of_orders(&orders))
+        let values = Variation::of(orders.iter().map(|outcome| &**outcome));
+        let paths = orders.iter().map(|outcome| outcome.paths(&values)).collect();
+        Some(SerialOrders { paths, values })
+    }
+
+    /// Returns whether a precedent of a group passes a test. It fails if its orders are unknown.
+    fn has_precedent(
+        &self,
+        group: &Group,
+        test: impl Fn(&Precedent, &SerialOrders) -> bool,
+    ) -> bool {
+        self.precedents.like(group).any(|precedent| match &precedent.orders {
+            Some(orders) => test(precedent, orders),
+            None => self.orders_of(&precedent.group).is_some_and(|orders| test(precedent, &orders)),
+        })
+    }
+
+    fn has_read_intermediate_value(&self, group: &Group) -> bool {
+        self.has_precedent(group, |it, orders| it.reads.has_intermediate_value(&orders.values))
     }
 
     /// Returns whether a group repeats a precedent. If it does not, it becomes one.
@@ -177,13 +218,10 @@ impl Search<'_> {
         if self.runs.remaining() == 0 {
             return false;
         }
-        let Some(paths) = self.paths_of(group) else { return false };
-        let is_repetition = self.precedents.like(group).any(|precedent| match &precedent.paths {
-            Some(known) => *known == paths,
-            None => self.paths_of(&precedent.group).is_some_and(|known| known == paths),
-        });
+        let Some(orders) = self.orders_of(group) else { return false };
+        let is_repetition = self.has_precedent(group, |_, known| known.paths == orders.paths);
         if !is_repetition {
-            self.precedents.add(group, Some(paths));
+            self.precedents.add(group, Some(orders));
         }
         is_repetition
     }

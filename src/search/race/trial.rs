@@ -20,6 +20,7 @@ use crate::{
     },
     checkers::serial::{
         self, Acceptance, Breach, Caveats, Damage, Detour, Explanation, NO_NEW_ERRORS, Outcome,
+        Variation,
     },
     engine::sim::setup::RunSetup,
     scenario::{
@@ -69,6 +70,8 @@ pub(crate) struct Trial {
     pub(super) rushed: Vec<&'static str>,
     /// The holds of the same actors that give the same outcome.
     pub(super) equivalent_holds: Vec<Point>,
+    /// The values of its run, if that has a hold.
+    pub(super) values: Variation,
 }
 
 impl Trial {

@@ -166,6 +166,20 @@ fn a_later_state_is_tried_if_only_there_the_order_decides_a_value() {
     }
 }
 
+#[test]
+#[ignore = "slow"]
+fn later_states_are_tried_if_a_race_has_read_an_intermediate_value() {
+    // One at a time, `other` counts the same orders in either order. A race adds one, which exceeds
+    // the limit only if there is an order of another key.
+    let handlers = r#"(on: Request("act"), do: [Sql("INSERT INTO orders (k) VALUES ($k)")]),
+        (on: Request("other"), do: [Sql("DELETE FROM orders WHERE k = $k"),
+            Sql("SELECT count(*) AS placed FROM orders"),
+            If(when: "$placed > 1", then: [Sql("UPDATE stock SET n = 0 WHERE id = 1")])])"#;
+    let file = Model { schema: SCHEMA, handlers, more: "" }.save("intermediate");
+    let report = json(&format!("splitbrain race {file} -j 1"));
+    assert_eq!(report["findings"][0]["schedule"], "2/3,1@app.other:1:1", "{report}");
+}
+
 /// Returns a handler of up to four steps, which may be in a transaction, and then begin with a lock.
 fn generated_handler(number: u64, name: &str) -> String {
     let draw =

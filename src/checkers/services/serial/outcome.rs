@@ -11,6 +11,7 @@ mod variation;
 
 pub(super) use accesses::Access;
 pub(crate) use equivalence::Paths;
+pub(crate) use variation::Variation;
 
 use crate::{
     blueprint::{Blueprint, events::EventKind},

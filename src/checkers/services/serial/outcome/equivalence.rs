@@ -14,7 +14,7 @@ use crate::{
     base::order::Order as _, blueprint::schedule::Point, checkers::prelude::*,
     vocabulary::accesses::AccessKind,
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 /// Code tells no row, one row and several apart, and a table that grows must not change a path.
 const DISTINCT_ROWS_MAX: u64 = 2;
@@ -26,14 +26,6 @@ pub(crate) struct Paths {
     /// Sorted, because the keys of the rows are values too.
     rows: Vec<RowPath>,
     effects: Vec<&'static str>,
-}
-
-impl Paths {
-    /// Returns those of each serial order of the same actors from the same state.
-    pub(crate) fn of_orders(orders: &[Arc<Outcome>]) -> Vec<Self> {
-        let variation = Variation::of(orders);
-        orders.iter().map(|outcome| outcome.paths(&variation)).collect()
-    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -127,7 +119,8 @@ impl Outcome {
         copy
     }
 
-    fn paths<'a>(&'a self, variation: &Variation<'a>) -> Paths {
+    /// `variation` is that of all serial orders of the same actors from the same state.
+    pub(crate) fn paths(&self, variation: &Variation) -> Paths {
         let mut racers = Vec::new();
         let mut executions = Vec::new();
         for (index, execution) in self.executions.iter().enumerate() {
@@ -150,7 +143,7 @@ impl Outcome {
         Paths { executions, rows, effects: effects.map(|effect| effect.name).collect() }
     }
 
-    fn path_of<'a>(&'a self, index: usize, variation: &Variation<'a>) -> Path {
+    fn path_of(&self, index: usize, variation: &Variation) -> Path {
         let accesses = self.accesses_of(index).map(|access| PathStep {
             shape: access.began.shape,
             rows: access.rows().map(|rows| rows.min(DISTINCT_ROWS_MAX)),

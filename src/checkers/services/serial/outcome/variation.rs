@@ -6,16 +6,17 @@
 //! ```
 //!
 //! A stale value does harm only if it differs from the current one, and a sum or a rounded number
-//! may differ only in some states.
+//! may differ only in some states. A value that no order changes, but a race does, is that of an
+//! intermediate state. It may be harmless in one state, and cross a limit in another.
 //!
 //! Limits: only the first row of a read is known.
 
 use super::{Execution, Outcome, RowWrite, Values};
-use crate::base::{order::Order as _, time::Time};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+use crate::{
+    base::{order::Order as _, time::Time},
+    vocabulary::accesses::AccessKind,
 };
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A place at which an execution has a value.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,7 +30,9 @@ pub(super) struct Source {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SourceKind {
-    Access,
+    Read,
+    /// The answer to any other access.
+    Response,
     WrittenRow,
     Effect,
     Answer,
@@ -38,14 +41,14 @@ enum SourceKind {
 /// The distinct values of each source.
 type Sources = BTreeMap<Source, BTreeSet<String>>;
 
-/// The values of the racing executions in all serial orders, by their handler and input.
+/// The values of the racing executions of some runs, by their handler and input.
 #[derive(Default)]
-pub(super) struct Variation<'a>(BTreeMap<(&'static str, &'a Values), Sources>);
+pub(crate) struct Variation(BTreeMap<(&'static str, Values), Sources>);
 
-impl<'a> Variation<'a> {
-    pub(super) fn of(orders: &'a [Arc<Outcome>]) -> Self {
+impl Variation {
+    pub(crate) fn of<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> Self {
         let mut variation = Self::default();
-        for outcome in orders {
+        for outcome in outcomes {
             variation.add_accesses_and_answers(outcome);
 
             let writes = writes_in_order(outcome).into_iter();
@@ -60,26 +63,46 @@ impl<'a> Variation<'a> {
     }
 
     /// Returns the sources that have several values among the executions like this one.
-    pub(super) fn varying(&self, execution: &'a Execution) -> BTreeSet<Source> {
-        let sources = self.0.get(&(execution.handler, &execution.input)).into_iter().flatten();
+    pub(super) fn varying(&self, execution: &Execution) -> BTreeSet<Source> {
+        let sources =
+            self.0.get(&(execution.handler, execution.input.clone())).into_iter().flatten();
         sources.filter(|(_, values)| 1 < values.len()).map(|(source, _)| source.clone()).collect()
     }
 
-    fn add(
-        &mut self,
-        execution: &'a Execution,
-        kind: SourceKind,
-        position: usize,
-        values: &Values,
-    ) {
-        let sources = self.0.entry((execution.handler, &execution.input)).or_default();
+    /// Adds only what other runs have read.
+    pub(crate) fn add_reads(&mut self, other: Self) {
+        for (execution, sources) in other.0 {
+            let own = self.0.entry(execution).or_default();
+            for (source, values) in
+                sources.into_iter().filter(|(it, _)| it.kind == SourceKind::Read)
+            {
+                own.entry(source).or_default().extend(values);
+            }
+        }
+    }
+
+    /// Returns whether it has another value at a source that has only one in all serial orders.
+    pub(crate) fn has_intermediate_value(&self, serial: &Self) -> bool {
+        for (execution, sources) in &self.0 {
+            for (source, values) in sources {
+                let expected = serial.0.get(execution).and_then(|it| it.get(source));
+                if expected.is_some_and(|expected| expected.len() == 1 && expected != values) {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    fn add(&mut self, execution: &Execution, kind: SourceKind, position: usize, values: &Values) {
+        let sources = self.0.entry((execution.handler, execution.input.clone())).or_default();
         for (name, value) in values {
             let source = Source { kind, position, name: name.clone() };
             sources.entry(source).or_default().insert(value.clone());
         }
     }
 
-    fn add_accesses_and_answers(&mut self, outcome: &'a Outcome) {
+    fn add_accesses_and_answers(&mut self, outcome: &Outcome) {
         for (index, execution) in outcome.executions.iter().enumerate() {
             if execution.racer.is_none() {
                 continue;
@@ -94,7 +117,9 @@ impl<'a> Variation<'a> {
                 // An outcome that was renumbered has the earlier number here.
                 values.remove("request");
                 values.extend(ended.text.map(|text| (String::new(), text.to_string())));
-                self.add(execution, SourceKind::Access, position, &values);
+                let is_read = access.is(AccessKind::Read);
+                let kind = if is_read { SourceKind::Read } else { SourceKind::Response };
+                self.add(execution, kind, position, &values);
             }
             if let Some(end) = &execution.end {
                 self.add(execution, SourceKind::Answer, 0, &end.fields);
@@ -106,7 +131,7 @@ impl<'a> Variation<'a> {
     /// its request has started last, and a tick has no request.
     fn add_by_request<'v>(
         &mut self,
-        outcome: &'a Outcome,
+        outcome: &Outcome,
         kind: SourceKind,
         items: impl Iterator<Item = (Option<u32>, Time, &'v Values)>,
     ) {
