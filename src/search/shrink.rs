@@ -39,7 +39,9 @@ use super::{block::PanicCatcher, freeze};
 use crate::{
     checkers::CheckResult,
     engine::{
-        events::operations::HistoryEntry, faults::script::ScriptMode, sim::cancel::has_stopped,
+        events::operations::HistoryEntry,
+        faults::script::ScriptMode,
+        sim::{cancel::has_stopped, runner::StopReason},
     },
     scenario::{candidate::Candidate, load::load, plan::Runner, write::DraftSize},
     search::prelude::*,
@@ -72,7 +74,7 @@ pub struct ShrinkResult {
 /// The reason why a run cannot be shrunk.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShrinkError {
-    /// The run does not fail with the requested fingerprint.
+    /// The run does not fail with the requested fingerprint, or a limit stops it before it does.
     #[error("this run does not violate {0}")]
     NoSuchFailure(String),
     /// The failure does not reproduce after the run is converted to a script.
@@ -107,9 +109,12 @@ pub fn shrink(
     seed: Seed,
     target: &Fingerprint,
 ) -> Result<ShrinkResult, ShrinkError> {
-    let captured = CapturedRun::complete(plan, seed, context.catch);
+    let (captured, limit) = CapturedRun::complete(plan, seed, context.catch);
     if !captured.fails_with(target) {
-        return Err(ShrinkError::NoSuchFailure(target.to_string()));
+        return Err(ShrinkError::NoSuchFailure(match limit {
+            Some(reason) => format!("{target} before it stops early, because {reason}"),
+            None => target.to_string(),
+        }));
     }
     let frozen = Bounds::of(plan).freeze(&captured.run);
     load_frozen(context.registry, &frozen)?;
@@ -126,7 +131,7 @@ pub fn shrink_draft(
     target: &Fingerprint,
 ) -> Result<ShrinkResult, ShrinkError> {
     let plan = load_frozen(context.registry, &frozen)?;
-    let captured = CapturedRun::complete(&plan, SEED, context.catch);
+    let (captured, _) = CapturedRun::complete(&plan, SEED, context.catch);
     shrink_frozen(context, &plan, &captured, frozen, target)
 }
 
@@ -216,21 +221,34 @@ pub struct CapturedRun {
 impl CapturedRun {
     /// Runs and records a seed, catching panics.
     pub fn of(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Self {
+        Self::with_limit(plan, seed, catch).0
+    }
+
+    /// Like `of`, and explains the limit that has stopped the run, if one has. A recording has lower
+    /// limits, so it can end before a failure that a sweep has found.
+    pub(crate) fn with_limit(
+        plan: &Plan,
+        seed: Seed,
+        catch: &PanicCatcher,
+    ) -> (Self, Option<String>) {
         let mut runner = plan.runner();
         let mut run = None;
         let ended = catch(&mut || run = Some(runner.run(seed, Recording::Full)));
         match (ended, run) {
-            (Ok(()), Some(run)) => Self { run, panic: None },
-            (ended, _) => Self { run: runner.so_far(seed), panic: ended.err() },
+            (Ok(()), Some(run)) => {
+                let is_stopped = run.end.outcome == StopReason::LimitReached;
+                (Self { run, panic: None }, is_stopped.then(|| runner.limit_reason()))
+            }
+            (ended, _) => (Self { run: runner.so_far(seed), panic: ended.err() }, None),
         }
     }
 
-    /// Like `of`, but repeats a run that a stop request cancels. A request cancels only one run.
-    fn complete(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Self {
+    /// Like `with_limit`, but repeats a run that a stop request cancels. A request cancels only one run.
+    fn complete(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> (Self, Option<String>) {
         let had_stopped = has_stopped();
-        let captured = Self::of(plan, seed, catch);
+        let (captured, limit) = Self::with_limit(plan, seed, catch);
         let is_cancelled = captured.panic.is_some() && has_stopped() && !had_stopped;
-        if is_cancelled { Self::of(plan, seed, catch) } else { captured }
+        if is_cancelled { Self::with_limit(plan, seed, catch) } else { (captured, limit) }
     }
 
     /// Returns the fingerprints of the run's failures, in check order.
@@ -453,11 +471,11 @@ impl Shrinker<'_> {
     fn finish(mut self, frozen: Draft) -> ShrinkResult {
         let cut_short = self.must_stop();
         let plan = self.plan(&self.best).expect("an adopted draft loads");
-        let run = CapturedRun::complete(&plan, SEED, self.context.catch).run;
+        let (CapturedRun { run, .. }, _) = CapturedRun::complete(&plan, SEED, self.context.catch);
         bounds::write_decisions(&mut self.best, &plan, &run);
         self.best.expect = freeze::expectation_of(&run);
         let plan = load(self.context.registry, "shrunk", &EditedText::new(self.best.text()));
-        let captured =
+        let (captured, _) =
             CapturedRun::complete(&plan.expect("an adopted draft loads"), SEED, self.context.catch);
         assert!(captured.fails_with(self.target), "shrinking preserves the fingerprint");
         let before = frozen.size();

@@ -336,6 +336,23 @@ fn shrink_drops_a_fault_that_only_diverted_the_clients_and_says_so() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_failure_beyond_the_limit_of_a_recording_is_not_taken_for_a_pass() {
+    let home = folder("long_run");
+    let stripe = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/presets/stripe.ron");
+    let run = [stripe.to_str().unwrap(), r#"--set=protocol.sweep_interval="36ms""#];
+    let (_, stdout, _) = call(&home, &["run", run[0], run[1]]);
+    assert!(stdout.contains("VIOLATED  idempotency.one_charge"), "{stdout}");
+
+    for command in ["shrink", "why"] {
+        let (code, _, stderr) = call(&home, &[command, run[0], run[1]]);
+        assert_eq!(code, Some(3), "{stderr}");
+        assert!(stderr.contains("the failure may come later"), "{stderr}");
+        assert!(stderr.contains("a recording holds at most"), "{stderr}");
+    }
+}
+
+#[test]
 fn shrink_and_why_name_the_seed_that_violates_nothing() {
     let happy = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("{HAPPY}@7"));
     for command in ["shrink", "why"] {

@@ -18,7 +18,10 @@ use splitbrain::{
         text::source::EditedText,
         time::Duration,
     },
-    engine::faults::script::{RandomDecision, ScriptFallback},
+    engine::{
+        faults::script::{RandomDecision, ScriptFallback},
+        sim::runner::StopReason,
+    },
     scenario::{
         load::{edit, load},
         model::FaultSpec,
@@ -187,6 +190,21 @@ fn with_random_setting(
     load(registry, "drawn", &edit(&plan.text, &[set]).ok()?).ok()
 }
 
+/// Returns whether the recording of a failing run ends before its failure. Shrinking must then say so.
+fn is_refused_for_its_length(registry: &Registry, plan: &Plan, seed: Seed) -> bool {
+    let captured = CapturedRun::of(plan, seed, &catch);
+    if captured.run.end.outcome != StopReason::LimitReached || !captured.fingerprints().is_empty() {
+        return false;
+    }
+    let (_, results) = plan.runner().judge(seed);
+    let target = results.iter().find_map(|result| Fingerprint::of(result, &plan.catalog));
+    let context = ShrinkContext { registry, catch: &catch, runs_max: 1 };
+    let shrunk = shrink(context, plan, seed, &target.expect("the whole run has a violation"));
+    let error = shrunk.expect_err("the recording lacks the failure").to_string();
+    assert!(error.contains("because a recording holds at most"), "{error}");
+    true
+}
+
 #[test]
 #[ignore = "slow"]
 fn failures_under_random_settings_shrink_to_runs_that_those_settings_allow() {
@@ -205,6 +223,9 @@ fn failures_under_random_settings_shrink_to_runs_that_those_settings_allow() {
         let plan = plan.filter(|plan| plan.configured.settings() != original.configured.settings());
         let Some(plan) = plan else { return Ok(()) };
         let Some(seed) = failing_seed(&plan, 10) else { return Ok(()) };
+        if is_refused_for_its_length(&registry, &plan, seed) {
+            return Ok(());
+        }
         audited.set(audited.get() + 1);
         let mut problems = match shrink_and_audit(&registry, &plan, seed, 1_000) {
             Ok((_, problems)) => problems,

@@ -111,16 +111,24 @@ pub(crate) fn select_failure(
     FailureArguments { run, keep, .. }: &FailureArguments,
 ) -> Result<SelectedFailure, Code> {
     let resolved = environment.resolve_run(run)?;
-    let observed = CapturedRun::of(&resolved.file.plan, resolved.seed, &catch);
+    let (observed, limit) = CapturedRun::with_limit(&resolved.file.plan, resolved.seed, &catch);
     if is_interrupted() {
         environment.eprint("interrupted before the original run finished: nothing was shrunk\n");
         return Err(Code::Interrupted);
+    }
+    let chosen = choose_fingerprint(&resolved.file.plan, &observed, keep.as_deref());
+    if let (Err(_), Some(reason)) = (&chosen, limit) {
+        environment.eprint(&format!(
+            "error: this run stops early at {}, and the failure may come later\nhelp: {reason}\n",
+            observed.run.end.quiet_at
+        ));
+        return Err(Code::Inconclusive);
     }
     environment.verify_hash(run, &resolved, observed.run.hash)?;
     if let Some(warning) = keep.as_deref().and_then(Fingerprint::fallback_warning) {
         environment.eprint(&warning);
     }
-    match choose_fingerprint(&resolved.file.plan, &observed, keep.as_deref()) {
+    match chosen {
         Ok(fingerprint) => Ok(SelectedFailure { resolved, fingerprint, observed }),
         Err(SelectionError::NothingFails) => {
             environment.eprint(&format!(
