@@ -318,21 +318,22 @@ fn shrink_drops_a_fault_that_only_diverted_the_clients_and_says_so() {
     let home = folder("diverted");
     let failover = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("scenarios/primary_replica/an_asynchronous_failover_takes_back_writes.ron@2");
-    let (code, stdout, stderr) = call(
-        &home,
-        &[
-            "shrink",
-            failover.to_str().unwrap(),
-            "--set=protocol.replication=SemiSynchronous",
-            "--set=protocol.reads=AnyReplica",
-            "--output=s.ron",
-        ],
-    );
+    let arguments = [
+        "shrink",
+        failover.to_str().unwrap(),
+        "--set=protocol.replication=SemiSynchronous",
+        "--set=protocol.reads=AnyReplica",
+        "--output=s.ron",
+    ];
+    let (code, stdout, stderr) = call(&home, &arguments);
     assert_eq!(code, Some(0), "{stdout}{stderr}");
     assert!(stdout.contains("shrunk    to 0 faults, 2 requests; 1-minimal"), "{stdout}");
     let note = "The original run needs its faults";
     assert!(stdout.contains(note), "{stdout}");
     assert!(fs::read_to_string(home.join("s.ron")).unwrap().contains(note));
+
+    let (_, json, _) = call(&home, &[&arguments[..], &["--format=json"]].concat());
+    assert!(json.contains(r#""faults_replaced":true"#), "{json}");
 }
 
 #[test]

@@ -204,6 +204,7 @@ fn write_result(
                 "runs": shrunk.runs,
                 "minimal": !shrunk.cut_short,
                 "faults": after.faults,
+                "faults_replaced": shrunk::replaced_faults_note(&shrunk).is_some(),
                 "operations": after.operations,
                 "messages": after.messages,
                 "others": after.others,
