@@ -160,6 +160,8 @@ impl<'a> FrameChainReader<'a> {
         let Some(first) = self.first_seal() else { return };
         (self.log.base, self.log.last) = (first.lsn, first.lsn);
         self.log.checksum = first.previous;
+        let bytes: usize = self.segments.iter().map(|segment| segment.bytes.len()).sum();
+        self.log.entries.reserve(bytes / frame::size(0));
         for segment_index in 0..self.segments.len() {
             let offset = std::mem::take(&mut self.log.offset);
             if !self.continues_chain(segment_index) {

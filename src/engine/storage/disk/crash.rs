@@ -17,7 +17,7 @@ use super::{
     write_sector,
 };
 use crate::{
-    base::{order::Order as _, table::Table},
+    base::{list::List, order::Order as _, table::Table},
     engine::storage::{
         images::{KeptWrite, WriteShape},
         outcome::{ByteRanges, Fate, FileChange, UnsyncedChange, WriteNamer},
@@ -205,14 +205,18 @@ impl Disk {
     /// Renumbers the files in name order, so that disks with equal content compare equal. After a
     /// crash no job refers to the old ids.
     fn renumber_files(&mut self) {
-        let mut files = Table::new();
+        let mut files = List::new();
         for (nth, (_, named)) in (1..).zip(&mut self.stable_directory.0) {
             let file = self.files.remove(named).expect("a file has one name");
             *named = FileId(nth);
-            files.insert(*named, file);
+            files.push((*named, file));
         }
         self.names.clone_from(&self.stable_directory);
-        (self.last_file, self.files) = (FileId(files.len() as u32), files);
+        self.last_file = FileId(files.len() as u32);
+        self.files.clear();
+        for (id, file) in files {
+            self.files.insert(id, file);
+        }
     }
 
     /// Returns every unsynced change in order, with what [`Self::crash`] would do to it.
