@@ -257,7 +257,7 @@ impl Search<'_> {
     fn add(&mut self, stage: Stage, case: &Case, trial: Trial) {
         *self.result.tried.entry(stage).or_default() += 1;
         self.result.caveats.add(trial.caveats);
-        self.precedents.add_reads(case, trial.values);
+        self.precedents.add_reads(case, trial.reads);
         self.detours.extend(trial.detours.into_iter().map(|detour| (case.clone(), detour)));
         self.result.inapplicable.extend(trial.inapplicable);
         self.result.rushed.extend(trial.rushed);

@@ -138,8 +138,10 @@ impl Attempt {
         for cause in &mut trial.causes {
             cause.references = lookups.found.keys().cloned().collect();
         }
-        if !self.schedule.holds.is_empty() {
-            trial.values = Variation::of(&self.outcome);
+        if let Ok(outcome) = &self.outcome
+            && !self.schedule.holds.is_empty()
+        {
+            trial.reads = Variation::of_reads(outcome);
         }
         if let (Ok(outcome), [hold]) = (&self.outcome, &self.schedule.holds[..])
             && trial.is_clean()

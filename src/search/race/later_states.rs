@@ -70,12 +70,12 @@ impl Precedents {
     }
 
     /// Notes what a schedule has read, if its group is a precedent.
-    pub(super) fn add_reads(&mut self, case: &Case, values: Variation) {
+    pub(super) fn add_reads(&mut self, case: &Case, reads: Variation) {
         let mut precedents = self.0.get_mut(&case.together).into_iter().flatten();
         if let Some(own) =
             precedents.find(|it| it.group.state == case.state && it.group.has_holds())
         {
-            own.reads.add_reads(values);
+            own.reads.merge(reads);
         }
     }
 
@@ -83,6 +83,19 @@ impl Precedents {
     fn like<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = &'a Precedent> {
         let precedents = self.0.get(&group.together).into_iter().flatten();
         precedents.filter(|precedent| precedent.group.has_schedules_of(group))
+    }
+
+    /// Returns whether the serial orders of a group's precedent take these paths.
+    fn has_paths(&self, group: &Group, paths: &[Paths]) -> bool {
+        let mut known = self.like(group).filter_map(|precedent| precedent.orders.as_ref());
+        known.any(|orders| orders.paths == paths)
+    }
+
+    /// Returns whether a schedule of a group's precedent has read what none of its serial orders does.
+    fn has_read_intermediate_value(&self, group: &Group) -> bool {
+        self.like(group).any(|Precedent { orders, reads, .. }| {
+            orders.as_ref().is_some_and(|orders| reads.has_intermediate_value(&orders.values))
+        })
     }
 }
 
@@ -141,8 +154,9 @@ impl Search<'_> {
                 });
             // A precedent may be among the new groups, and its reads are known only once it has run.
             self.try_groups(Stage::LaterStates, new);
-            let (needed, repeated): (Vec<Group>, Vec<Group>) =
-                similar.into_iter().partition(|group| self.has_read_intermediate_value(group));
+            let (needed, repeated): (Vec<Group>, Vec<Group>) = similar
+                .into_iter()
+                .partition(|group| self.precedents.has_read_intermediate_value(group));
             for group in repeated {
                 self.result.equivalent += group.interferences.len() as u64;
                 self.has_repeated_state = true;
@@ -197,20 +211,15 @@ impl Search<'_> {
         Some(SerialOrders { paths, values })
     }
 
-    /// Returns whether a precedent of a group passes a test. It fails if its orders are unknown.
-    fn has_precedent(
-        &self,
-        group: &Group,
-        test: impl Fn(&Precedent, &SerialOrders) -> bool,
-    ) -> bool {
-        self.precedents.like(group).any(|precedent| match &precedent.orders {
-            Some(orders) => test(precedent, orders),
-            None => self.orders_of(&precedent.group).is_some_and(|orders| test(precedent, &orders)),
-        })
-    }
-
-    fn has_read_intermediate_value(&self, group: &Group) -> bool {
-        self.has_precedent(group, |it, orders| it.reads.has_intermediate_value(&orders.values))
+    /// Stores the serial orders of a group's precedents, where they were unknown and have now run.
+    fn complete_precedents(&mut self, group: &Group) {
+        let mut precedents = self.precedents.0.remove(&group.together).unwrap_or_default();
+        for precedent in &mut precedents {
+            if precedent.orders.is_none() && precedent.group.has_schedules_of(group) {
+                precedent.orders = self.orders_of(&precedent.group);
+            }
+        }
+        self.precedents.0.insert(group.together.clone(), precedents);
     }
 
     /// Returns whether a group repeats a precedent. If it does not, it becomes one.
@@ -219,7 +228,8 @@ impl Search<'_> {
             return false;
         }
         let Some(orders) = self.orders_of(group) else { return false };
-        let is_repetition = self.has_precedent(group, |_, known| known.paths == orders.paths);
+        self.complete_precedents(group);
+        let is_repetition = self.precedents.has_paths(group, &orders.paths);
         if !is_repetition {
             self.precedents.add(group, Some(orders));
         }

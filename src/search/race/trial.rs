@@ -70,8 +70,8 @@ pub(crate) struct Trial {
     pub(super) rushed: Vec<&'static str>,
     /// The holds of the same actors that give the same outcome.
     pub(super) equivalent_holds: Vec<Point>,
-    /// The values of its run, if that has a hold.
-    pub(super) values: Variation,
+    /// What its run has read, if that has a hold.
+    pub(super) reads: Variation,
 }
 
 impl Trial {

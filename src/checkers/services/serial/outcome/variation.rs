@@ -11,7 +11,7 @@
 //!
 //! Limits: only the first row of a read is known.
 
-use super::{Execution, Outcome, RowWrite, Values};
+use super::{Access, Execution, Outcome, RowWrite, Values};
 use crate::{
     base::{order::Order as _, time::Time},
     vocabulary::accesses::AccessKind,
@@ -49,7 +49,13 @@ impl Variation {
     pub(crate) fn of<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> Self {
         let mut variation = Self::default();
         for outcome in outcomes {
-            variation.add_accesses_and_answers(outcome);
+            for (index, execution) in racing(outcome) {
+                let sources = variation.sources_of(execution);
+                add_accesses(sources, outcome.accesses_of(index).enumerate());
+                if let Some(end) = &execution.end {
+                    add_values(sources, SourceKind::Answer, 0, &end.fields);
+                }
+            }
 
             let writes = writes_in_order(outcome).into_iter();
             let rows =
@@ -62,6 +68,17 @@ impl Variation {
         variation
     }
 
+    /// Like `of`, with only the values that the executions have read.
+    pub(crate) fn of_reads(outcome: &Outcome) -> Self {
+        let mut variation = Self::default();
+        for (index, execution) in racing(outcome) {
+            let accesses = outcome.accesses_of(index).enumerate();
+            let reads = accesses.filter(|(_, access)| access.is(AccessKind::Read));
+            add_accesses(variation.sources_of(execution), reads);
+        }
+        variation
+    }
+
     /// Returns the sources that have several values among the executions like this one.
     pub(super) fn varying(&self, execution: &Execution) -> BTreeSet<Source> {
         let sources =
@@ -69,13 +86,11 @@ impl Variation {
         sources.filter(|(_, values)| 1 < values.len()).map(|(source, _)| source.clone()).collect()
     }
 
-    /// Adds only what other runs have read.
-    pub(crate) fn add_reads(&mut self, other: Self) {
+    /// Adds the values of other runs.
+    pub(crate) fn merge(&mut self, other: Self) {
         for (execution, sources) in other.0 {
             let own = self.0.entry(execution).or_default();
-            for (source, values) in
-                sources.into_iter().filter(|(it, _)| it.kind == SourceKind::Read)
-            {
+            for (source, values) in sources {
                 own.entry(source).or_default().extend(values);
             }
         }
@@ -94,37 +109,8 @@ impl Variation {
         false
     }
 
-    fn add(&mut self, execution: &Execution, kind: SourceKind, position: usize, values: &Values) {
-        let sources = self.0.entry((execution.handler, execution.input.clone())).or_default();
-        for (name, value) in values {
-            let source = Source { kind, position, name: name.clone() };
-            sources.entry(source).or_default().insert(value.clone());
-        }
-    }
-
-    fn add_accesses_and_answers(&mut self, outcome: &Outcome) {
-        for (index, execution) in outcome.executions.iter().enumerate() {
-            if execution.racer.is_none() {
-                continue;
-            }
-            for (position, access) in outcome.accesses_of(index).enumerate() {
-                let Some(ended) = &access.ended else { continue };
-                let mut values: Values = ended
-                    .first
-                    .iter()
-                    .map(|(name, it)| (name.to_string(), it.to_string()))
-                    .collect();
-                // An outcome that was renumbered has the earlier number here.
-                values.remove("request");
-                values.extend(ended.text.map(|text| (String::new(), text.to_string())));
-                let is_read = access.is(AccessKind::Read);
-                let kind = if is_read { SourceKind::Read } else { SourceKind::Response };
-                self.add(execution, kind, position, &values);
-            }
-            if let Some(end) = &execution.end {
-                self.add(execution, SourceKind::Answer, 0, &end.fields);
-            }
-        }
+    fn sources_of(&mut self, execution: &Execution) -> &mut Sources {
+        self.0.entry((execution.handler, execution.input.clone())).or_default()
     }
 
     /// Adds items that name only their request and time. Each counts for the racing execution that
@@ -141,9 +127,36 @@ impl Variation {
             let started = &executions[..executions.partition_point(|it| it.start.at <= at)];
             let is_author = |it: &Execution| it.racer.is_some() && it.request == request;
             let Some(author) = started.iter().rposition(is_author) else { continue };
-            self.add(&executions[author], kind, counts[author], values);
+            add_values(self.sources_of(&executions[author]), kind, counts[author], values);
             counts[author] += 1;
         }
+    }
+}
+
+/// Lists the executions that take part in the race, with their indices.
+fn racing(outcome: &Outcome) -> impl Iterator<Item = (usize, &Execution)> {
+    outcome.executions.iter().enumerate().filter(|(_, execution)| execution.racer.is_some())
+}
+
+fn add_values(sources: &mut Sources, kind: SourceKind, position: usize, values: &Values) {
+    for (name, value) in values {
+        let source = Source { kind, position, name: name.clone() };
+        sources.entry(source).or_default().insert(value.clone());
+    }
+}
+
+/// Adds the results of accesses. Each comes with its position in the execution.
+fn add_accesses<'a>(sources: &mut Sources, accesses: impl Iterator<Item = (usize, &'a Access)>) {
+    for (position, access) in accesses {
+        let Some(ended) = &access.ended else { continue };
+        let mut values: Values =
+            ended.first.iter().map(|(name, it)| (name.to_string(), it.to_string())).collect();
+        // An outcome that was renumbered has the earlier number here.
+        values.remove("request");
+        values.extend(ended.text.map(|text| (String::new(), text.to_string())));
+        let is_read = access.is(AccessKind::Read);
+        let kind = if is_read { SourceKind::Read } else { SourceKind::Response };
+        add_values(sources, kind, position, &values);
     }
 }
 
