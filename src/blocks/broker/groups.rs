@@ -22,7 +22,7 @@ use super::{
 use crate::{
     base::{model_version::Correction, table::Set},
     blocks::prelude::*,
-    engine::api::program::PeerConnection,
+    engine::api::context::environment::PeerConnection,
 };
 use serde::Serialize;
 

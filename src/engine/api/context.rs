@@ -25,6 +25,7 @@
 
 pub(crate) mod disk_session;
 mod ending;
+pub(crate) mod environment;
 mod schedule;
 
 use super::protocol::{Logged, Step as _};

@@ -26,7 +26,7 @@ use crate::{
     engine::{
         api::{
             card::{Card, Tone},
-            program::Liveness,
+            context::environment::Liveness,
         },
         observe::work::RequeueCause,
     },

@@ -10,7 +10,7 @@ use super::{PROBE_INTERVAL, Queue, scans::length_of};
 use crate::{
     blocks::rpc::Backoff,
     engine::{
-        api::program::Liveness,
+        api::context::environment::Liveness,
         observe::work::{RequeueCause, Work},
     },
     system::{

@@ -12,7 +12,7 @@ use super::Queue;
 use crate::{
     base::sampler::Distribution,
     engine::{
-        api::{context::Delay, program::Liveness},
+        api::context::{Delay, environment::Liveness},
         observe::work::RequeueCause,
     },
     system::{
