@@ -68,7 +68,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
         },
         PropertyInfo {
             name: EVENTS_DELIVERED,
-            demands: "every committed event reaches every subscriber, unless its commit is lost",
+            demands: "every committed event reaches every subscriber, unless its commit is lost; one \
+                      that a branch or loop has published is due even then",
             exercised_by: "committed events that have a subscriber, once faults have ended",
             source: SOURCE,
         },
