@@ -342,15 +342,23 @@ fn a_failure_beyond_the_limit_of_a_recording_is_not_taken_for_a_pass() {
     let home = folder("long_run");
     let stripe = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/presets/stripe.ron");
     let run = [stripe.to_str().unwrap(), r#"--set=protocol.sweep_interval="36ms""#];
-    let (_, stdout, _) = call(&home, &["run", run[0], run[1]]);
+    let (_, stdout, _) = call(&home, &["run", run[0], run[1], "--record=long.run"]);
     assert!(stdout.contains("VIOLATED  idempotency.one_charge"), "{stdout}");
 
     for command in ["shrink", "why"] {
         let (code, _, stderr) = call(&home, &[command, run[0], run[1]]);
         assert_eq!(code, Some(3), "{stderr}");
-        assert!(stderr.contains("the failure may come later"), "{stderr}");
+        assert!(stderr.contains("one may come later"), "{stderr}");
         assert!(stderr.contains("a recording holds at most"), "{stderr}");
     }
+
+    // The hash of the recorded part is not that of the run.
+    for arguments in [&["replay", run[0], run[1]][..], &["replay", "long.run"]] {
+        let (code, stdout, stderr) = call(&home, arguments);
+        assert_eq!(code, Some(0), "{stdout}{stderr}");
+    }
+    let (code, _, stderr) = call(&home, &["why", "long.run"]);
+    assert_eq!(code, Some(3), "{stderr}");
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn run_side(environment: &Environment<'_>, arguments: &RunArguments) -> Result<C
         blame(&panic, &resolved.file.plan.protocol).1
     })?;
     environment.eprint(&truncation_note(&runner, &run));
-    environment.verify_hash(arguments, &resolved, run.hash)?;
+    environment.verify_hash(arguments, &resolved, &run)?;
     let events = divergence::describe_for_display(&run);
     Ok(ComparedRun { resolved, run, events })
 }

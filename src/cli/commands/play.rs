@@ -129,7 +129,7 @@ fn verify_hash(environment: &Environment<'_>, arguments: &Arguments) -> Result<(
     let run = RunArguments { run: run.clone(), sets, expect_hash: None };
     let resolved = environment.resolve_run(&run)?;
     let captured = CapturedRun::of(&resolved.file.plan, resolved.seed, &catch);
-    environment.verify_hash(&run, &resolved, captured.run.hash)
+    environment.verify_hash(&run, &resolved, &captured.run)
 }
 
 /// Reads the scenario of the command line. Its errors are left for the page to show.

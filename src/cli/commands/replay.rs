@@ -23,7 +23,7 @@ use crate::{
         support::{
             address::{ResolvedRun, RunArguments},
             divergence,
-            limits::truncation_note,
+            limits::{truncation_note, whole_run},
             panics::{blame, catch_panic},
         },
     },
@@ -98,7 +98,10 @@ pub(crate) fn replay(environment: &Environment<'_>, arguments: &Arguments) -> Co
         }
     };
     environment.eprint(&truncation_note(&runner, &run));
-    let comparison = compare(&resolved, &run, &runner, &divergence::describe_events(&run));
+    let comparison = match whole_run(&resolved.file.plan, &run) {
+        Ok(whole) => compare(&resolved, &whole, &runner, &divergence::describe_events(&run)),
+        Err(code) => return code,
+    };
     drop(runner);
     let code = if comparison.same { Code::AsExpected } else { Code::Diverged };
     if arguments.interactive {

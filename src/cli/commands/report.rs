@@ -73,7 +73,7 @@ pub(crate) fn report(environment: &Environment<'_>, arguments: &Arguments) -> Co
         }
     };
     environment.eprint(&truncation_note(&runner, &run));
-    if let Err(code) = environment.verify_hash(&arguments.run, &resolved, run.hash) {
+    if let Err(code) = environment.verify_hash(&arguments.run, &resolved, &run) {
         return code;
     }
     if let Err(error) = ensure_repeatable(plan, &run) {

@@ -116,20 +116,20 @@ pub(crate) fn select_failure(
         environment.eprint("interrupted before the original run finished: nothing was shrunk\n");
         return Err(Code::Interrupted);
     }
-    let chosen = choose_fingerprint(&resolved.file.plan, &observed, keep.as_deref());
-    if let (Err(_), Some(reason)) = (&chosen, limit) {
-        environment.eprint(&format!(
-            "error: this run stops early at {}, and the failure may come later\nhelp: {reason}\n",
-            observed.run.end.quiet_at
-        ));
-        return Err(Code::Inconclusive);
+    if let Some(reason) = &limit {
+        let at = observed.run.end.quiet_at;
+        environment.eprint(&format!("note: this run stops early, at {at}: {reason}\n"));
     }
-    environment.verify_hash(run, &resolved, observed.run.hash)?;
+    environment.verify_hash(run, &resolved, &observed.run)?;
     if let Some(warning) = keep.as_deref().and_then(Fingerprint::fallback_warning) {
         environment.eprint(&warning);
     }
-    match chosen {
+    match choose_fingerprint(&resolved.file.plan, &observed, keep.as_deref()) {
         Ok(fingerprint) => Ok(SelectedFailure { resolved, fingerprint, observed }),
+        Err(SelectionError::NothingFails) if limit.is_some() => {
+            environment.eprint("error: it has no failure by then, but one may come later\n");
+            Err(Code::Inconclusive)
+        }
         Err(SelectionError::NothingFails) => {
             environment.eprint(&format!(
                 "nothing to do: this run violates nothing\nhelp: it has the seed {}; search for a \

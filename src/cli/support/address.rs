@@ -19,6 +19,7 @@
 
 use super::{
     file_io,
+    limits::whole_run,
     loading::{LoadedScenario, scenario_files},
     lookup::{ScenarioIndex, find},
     overrides::Overrides,
@@ -233,9 +234,13 @@ impl Environment<'_> {
         &self,
         arguments: &RunArguments,
         resolved: &ResolvedRun,
-        hash: u128,
+        observed: &Run,
     ) -> Result<(), Code> {
         let recorded = resolved.recorded.as_ref().map(|(_, recorded)| recorded.address().1);
+        if recorded.is_none() && resolved.hash.is_none() {
+            return Ok(());
+        }
+        let hash = whole_run(&resolved.file.plan, observed)?.hash;
         if recorded.is_none_or(|recorded| recorded == hash)
             && resolved.hash.as_ref().is_none_or(|expected| expected.matches(hash))
         {

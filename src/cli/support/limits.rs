@@ -1,10 +1,23 @@
-//! The note about a run that a limit cut short.
+//! The note about a run that a limit cut short, and the whole run behind such a recording.
 //!
 //! ```text
 //!   runner after a run ──▶ where it stopped, and why
 //! ```
 
-use crate::scenario::{plan::Runner, run::Run};
+use super::panics::catch_panic;
+use crate::{
+    cli::exit::Code,
+    engine::{
+        observe::trace::Recording,
+        sim::{cancel::CANCELLED_MESSAGE, runner::StopReason},
+    },
+    report::panic::with_panic,
+    scenario::{
+        plan::{Plan, Runner},
+        run::Run,
+    },
+};
+use std::borrow::Cow;
 
 /// Returns a note for commands that go on with the recorded part of a run; empty if the run stayed
 /// within the memory limits.
@@ -17,4 +30,20 @@ pub(crate) fn truncation_note(runner: &Runner<'_>, run: &Run) -> String {
             run.name, run.seed
         )
     })
+}
+
+/// Returns the run whose hash and verdicts stand for a recorded one. A recording has lower limits, so
+/// one that has stopped early is repeated without recording.
+pub(crate) fn whole_run<'a>(plan: &Plan, recorded: &'a Run) -> Result<Cow<'a, Run>, Code> {
+    if recorded.end.outcome != StopReason::LimitReached {
+        return Ok(Cow::Borrowed(recorded));
+    }
+    let mut runner = plan.runner();
+    let whole = match catch_panic(|| runner.run(recorded.seed, Recording::HashOnly)) {
+        Ok(run) => run,
+        Err(panic) if panic == CANCELLED_MESSAGE => return Err(Code::Interrupted),
+        Err(panic) => with_panic(runner.so_far(recorded.seed), &panic),
+    };
+    let is_longer = recorded.counters.events < whole.counters.events;
+    Ok(if is_longer { Cow::Owned(whole) } else { Cow::Borrowed(recorded) })
 }
