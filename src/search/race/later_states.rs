@@ -91,7 +91,7 @@ impl Precedents {
         known.any(|orders| orders.paths == paths)
     }
 
-    /// Returns whether a schedule of a group's precedent has read what none of its serial orders does.
+    /// Returns whether a race of a group's precedent has changed a read on which its serial orders agree.
     fn has_read_intermediate_value(&self, group: &Group) -> bool {
         self.like(group).any(|Precedent { orders, reads, .. }| {
             orders.as_ref().is_some_and(|orders| reads.has_intermediate_value(&orders.values))
