@@ -47,6 +47,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 &[
                     "atomic_commit.agreement",
                     "atomic_commit.stability",
+                    "atomic_commit.validity",
                     "durability",
                     "conservation",
                 ],
@@ -55,6 +56,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 &[
                     "two_phase_commit/a_request_that_comes_again@1",
                     "two_phase_commit/a_request_that_comes_again_commits_what_was_aborted@1",
+                    "two_phase_commit/a_retry_commits_on_a_vote_of_its_first_attempt@1",
                 ],
             ),
         ),

@@ -191,6 +191,16 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
+            |config| config.takeover != FailoverMode::Never,
+            Exception {
+                breaks: &["recovery.prefix"],
+                settings: "takeover: After(…)",
+                faults: &["Lies"],
+                why: "The standby takes over with a change that the primary's disk has lost.",
+                shown: ViolationEvidence::By(&["wal/a_takeover_revives_what_a_lying_disk_lost@1"]),
+            },
+        ),
+        (
             |_| true,
             Exception::with(
                 &[FAILED_SYNC_READ_AS_NEW],
