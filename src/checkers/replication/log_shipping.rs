@@ -141,7 +141,8 @@ impl LogShipping {
         let name = self.catalog.node(node);
         let at = signal.at;
         let Some((logged, origin)) = logged.zip(origin) else {
-            let message = format!("{name} applied LSN {lsn} at {at}, but no node had logged it");
+            let message =
+                format!("{name} applied LSN {lsn} at {at}, but the primary's log lacks it");
             self.out_of_order_apply
                 .get_or_insert_with(|| ("never logged", witness(message, &[*signal])));
             return;
@@ -324,7 +325,7 @@ mod tests {
         let message = illegal(ORDER, &trace(&[applied(P2, 2)]));
         assert!(message.ends_with("directly after LSN 0"), "{message}");
         let message = illegal(ORDER, &[logged(P1, 1, 7), synced(P1, 1), applied(P2, 2)]);
-        assert!(message.ends_with("no node had logged it"), "{message}");
+        assert!(message.ends_with("the primary's log lacks it"), "{message}");
         untested(ORDER, &log);
     }
 

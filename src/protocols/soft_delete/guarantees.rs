@@ -56,12 +56,18 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |_| true,
             Exception::with(
                 &[DOWN_FOREVER],
-                &["soft_delete.references", "soft_delete.unique", "replicas_agree"],
+                &[
+                    "soft_delete.references",
+                    "soft_delete.unique",
+                    "soft_delete.whole",
+                    "replicas_agree",
+                ],
                 "Replicas repair missed changes only from the server, so they stay inconsistent \
                  while it is down.",
                 &[
                     "soft_delete/a_copy_keeps_a_dangling_reference@1",
                     "soft_delete/a_copy_keeps_a_name_twice@1",
+                    "soft_delete/a_copy_misses_a_purge@1",
                 ],
             ),
         ),

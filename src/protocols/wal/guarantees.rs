@@ -195,20 +195,31 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             Exception {
                 breaks: &["recovery.prefix"],
                 settings: "takeover: After(…)",
-                faults: &["Lies"],
+                faults: &["Lies", FAILED_SYNC_READ_AS_NEW],
                 why: "The standby takes over with a change that the primary's disk has lost.",
-                shown: ViolationEvidence::By(&["wal/a_takeover_revives_what_a_lying_disk_lost@1"]),
+                shown: ViolationEvidence::By(&[
+                    "wal/a_takeover_revives_what_a_lying_disk_lost@1",
+                    "wal/a_change_is_seen_after_its_sync_failed@1",
+                ]),
             },
         ),
         (
             |_| true,
             Exception::with(
                 &[FAILED_SYNC_READ_AS_NEW],
-                &["recovery.idempotent", "progress"],
-                "Recovery reads changes that never reach the disk, and a power failure leaves a hole in the log.",
+                &[
+                    "recovery.read",
+                    "recovery.idempotent",
+                    "shipping.order",
+                    "linearizable",
+                    "progress",
+                ],
+                "Recovery reads changes that never reach the disk, and a power failure takes them \
+                 back or leaves a hole in the log.",
                 &[
                     "wal/recovery_reads_what_a_failed_sync_lost@1",
                     "wal/a_restart_after_a_failed_sync_leaves_a_hole@1",
+                    "wal/a_change_is_seen_after_its_sync_failed@1",
                 ],
             ),
         ),
