@@ -226,6 +226,8 @@ corrections! {
         CrashFailsOneDelivery,
         /// A broker also ignores a delayed request to join from a member that it cannot reach.
         DelayedJoinIgnoredInOutage,
+        /// A worker that retries immediately asks for a lease at most once per millisecond.
+        LeaseRequestsPaced,
         /// A primary refuses a session token of its own term beyond its log, instead of deferring it.
         LostTokenRefused,
 

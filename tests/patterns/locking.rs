@@ -40,6 +40,33 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
     });
 }
 
+#[test]
+fn duplicates_do_not_multiply_immediate_requests_for_a_lease() {
+    const TEXT: &str = r#"Scenario(
+        title: "A worker waits for a lease",
+        protocol: Locking(workers: 2, scheme: Leases, backoff: Immediate, lease: "1s", think: "100ms"),
+        network: (latency: Fixed("1ms"), duplication: "10%"),
+        workload: Requests([
+            (at: "0s", node: "w1", ask: Transfer(from: 0, to: 1, amount: 1)),
+            (at: "10ms", client: 2, node: "w2", ask: Transfer(from: 0, to: 1, amount: 1)),
+        ]),
+        checks: [Progress],
+        run: (for: "2s", quiet_tail: "1s"),
+    )"#;
+    let most_events = |overrides: &[(&str, &str)]| {
+        let plan = plan("waiting", TEXT, overrides);
+        let mut runner = plan.runner();
+        let events = (1..=5).map(|seed| {
+            runner.judge(Seed(seed));
+            runner.simulation().counters().events
+        });
+        events.max().expect("there are seeds")
+    };
+    // At most 100 requests, each with its refusal, a timer and some duplicates.
+    assert!(most_events(&[]) < 500);
+    assert!(most_events(&[("version", "4")]) > 1_000);
+}
+
 /// Explores two transfers that contend for one row, with a crash at any point.
 fn explore(network: Network, overrides: &[(&str, &str)]) -> SearchReport {
     let plan = LOCKING.scenario("small_transfers", overrides);

@@ -14,7 +14,7 @@ use super::{
     settings::{Backoff, Deadlocks, Scheme},
 };
 use crate::{
-    base::debug_text::debug_state,
+    base::{debug_text::debug_state, model_version::Correction},
     blocks::{
         database::Mode,
         rpc::{self, Retry},
@@ -23,6 +23,10 @@ use crate::{
     protocols::prelude::*,
 };
 use serde::Serialize;
+
+/// The least time between a transfer's requests for a lease. A refusal does not name its request, so
+/// without a pause every duplicate would start another endless chain of requests.
+const LEASE_REQUEST_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A transfer in progress at a worker.
 #[derive(Clone, Serialize)]
@@ -208,7 +212,10 @@ impl Locking {
         transfer.failures = transfer.failures.saturating_add(1);
         transfer.phase = TransferPhase::BackingOff;
         let delay = match ctx.config().backoff {
-            Backoff::Immediate => return self.start_attempt(op, ctx),
+            Backoff::Immediate => match pause_before_lease_request(transfer, ctx) {
+                Duration::ZERO => return self.start_attempt(op, ctx),
+                pause => pause.into(),
+            },
             Backoff::Exponential { base, cap, jitter } => {
                 match (Retry::Exponential { base, cap, jitter }).after(transfer.failures) {
                     rpc::Backoff::Later(delay) => delay,
@@ -235,6 +242,15 @@ impl Locking {
             ctx.send(grantor, Message::End(op, transfer.attempt_id));
         }
     }
+}
+
+/// Returns the rest of [`LEASE_REQUEST_INTERVAL`], or zero if the scheme has no leases.
+fn pause_before_lease_request(transfer: &PendingTransfer, ctx: &mut Ctx<'_>) -> Duration {
+    if ctx.config().scheme != Scheme::Leases || !ctx.has(Correction::LeaseRequestsPaced) {
+        return Duration::ZERO;
+    }
+    let elapsed = ctx.now().saturating_since(transfer.since);
+    LEASE_REQUEST_INTERVAL - elapsed.min(LEASE_REQUEST_INTERVAL)
 }
 
 /// Returns the next keys to read and their lock mode: all keys at once, or one at a time when
