@@ -26,10 +26,13 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |_| true,
             Exception::with(
                 &["Wipe"],
-                &["soft_delete.references"],
-                "Replication is asynchronous, so a server that loses its disk can recover an \
-                 order without its account.",
-                &["soft_delete/what_no_copy_had_is_lost@1"],
+                &["soft_delete.references", "soft_delete.unique", "soft_delete.whole"],
+                "Replication is asynchronous, so a server that loses its disk can recover a \
+                 change without an earlier one, such as an order without its account.",
+                &[
+                    "soft_delete/what_no_copy_had_is_lost@1",
+                    "soft_delete/a_rebuilt_server_mixes_old_and_new_rows@1",
+                ],
             ),
         ),
         (
