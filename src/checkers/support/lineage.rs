@@ -19,7 +19,8 @@
 //! `node_logs.rs`). A suffix that one primary truncated can therefore return with the next.
 //!
 //! Limits: one log per run. Writes of the same value to a key count as one, which is lost only with
-//! its first log entry. A follower must not emit a recovery when it restarts.
+//! its first log entry, unless a takeover has lost the first before the second is logged. A follower
+//! must not emit a recovery when it restarts.
 //!
 //! This file is long because all transitions of the log are best read together.
 
@@ -242,6 +243,10 @@ impl AuthoritativeLog {
         if lsn != self.changes.len() as u64 + 1 {
             return if known { LogEvent::Irrelevant } else { LogEvent::Misplaced };
         }
+        // Clients have observed the entry that the takeover lost, not this one.
+        if write.logged.is_some() && matches!(write.lost, Some((LossCause::Takeover, _))) {
+            (write.acked, write.read) = (None, None);
+        }
         self.append(*signal);
         let progress = self.nodes.of(node);
         progress.applied = progress.applied.max(lsn);
@@ -307,7 +312,11 @@ impl AuthoritativeLog {
         if progress.from_disk {
             progress.synced = last_lsn;
         }
-        let mut lost = self.truncate(last_lsn);
+        let candidates = self.truncate(last_lsn);
+        let is_kept = |id: &WriteId| self.write(*id).is_some_and(|it| it.is_misplaced_in(signal));
+        let (kept, mut lost): (Vec<WriteId>, Vec<WriteId>) =
+            candidates.into_iter().partition(is_kept);
+        self.unlogged = kept;
         lost.retain(|id| {
             let write = self.writes.get_mut(id).filter(|write| write.lost.is_none());
             let write = write.filter(|_| !restored.contains(id));
@@ -465,6 +474,19 @@ impl WriteStatus {
     /// Returns whether the write is in the authoritative log.
     fn is_in_log(&self) -> bool {
         self.logged.is_some() && self.lost.is_none()
+    }
+
+    /// Returns whether a recovered log has the write, at a position that never fitted the
+    /// authoritative log. Such a write is not lost.
+    fn is_misplaced_in(&self, recovery: &Signal) -> bool {
+        let entry = self.latest_entry.filter(|_| self.logged.is_none());
+        match (entry.map(|entry| entry.what), recovery.what) {
+            (
+                Some(SignalKind::Stated(author, Fact::Logged { lsn, .. })),
+                SignalKind::Stated(node, Fact::Recovered(last_lsn)),
+            ) => author == node && lsn <= last_lsn,
+            _ => false,
+        }
     }
 }
 

@@ -255,6 +255,7 @@ fn verify_lost_write(
         _ => None,
     });
     let Some((observed_at, id)) = observed else { return Err("nobody heard of it".to_owned()) };
+    ensure(!is_other_entry(signals, *position, observed_at, id), "an earlier entry was observed")?;
     let was_observed = observed_at < *position && was_written(&signals[..observed_at], id);
     if !was_observed || !is_unserved(signals, *position, *node, id) {
         verify_lost_by_recovery(signals, *position, observed_at, id)?;
@@ -313,10 +314,13 @@ pub(crate) fn verify_lost_by_recovery(
         matches!(fact, Fact::Recovered(_)) && !is_outdated(signals, at, node)
     };
     let mut between = emitted_facts(signals).filter(|(at, ..)| (observed..recovered).contains(at));
-    let lost_before = between.any(|recovery| serves(&recovery));
+    let lost_before =
+        between.any(|recovery| serves(&recovery) && !has_own_entry(signals, recovery.0, id));
     let mut later = emitted_facts(signals).filter(|(at, ..)| (recovered + 1..until).contains(at));
     let returned = later.any(|recovery| serves(&recovery) && is_in_log(recovery.0 + 1));
     ensure(is_before || observed < recovered, "it came after the recovery")?;
+    ensure(is_before || !has_own_entry(signals, recovered, id), "the node's own log has it")?;
+    ensure(!is_other_entry(signals, recovered, observed, id), "an earlier entry was observed")?;
     ensure(is_before || is_known, "nobody ever wrote it")?;
     ensure(is_before || !lost_before, "it was lost before")?;
     ensure(!is_before || is_in_log(recovered), "it was lost before")?;
@@ -324,6 +328,42 @@ pub(crate) fn verify_lost_by_recovery(
     let again = |&at: &usize| at > recovered && at < until && is_in_log(at + 1);
     ensure(!returned, "another node brought it back")?;
     ensure(!logged.iter().any(again), "it was logged again")
+}
+
+/// Returns whether the recovering node was the last to log the write, within the log that it recovers.
+fn has_own_entry(signals: &[Signal], recovered: usize, id: WriteId) -> bool {
+    let SignalKind::Stated(node, Fact::Recovered(last_lsn)) = signals[recovered].what else {
+        return false;
+    };
+    let entries = emitted_facts(&signals[..recovered]).filter_map(|(_, by, fact)| match fact {
+        Fact::Logged { lsn, key, value } if (key, value) == id => Some((by, lsn)),
+        _ => None,
+    });
+    entries.last().is_some_and(|(by, lsn)| by == node && lsn <= last_lsn)
+}
+
+/// Returns whether a takeover has lost the write, and an equal one was logged between the
+/// observation and this recovery.
+fn is_other_entry(signals: &[Signal], recovered: usize, observed: usize, id: WriteId) -> bool {
+    let is_in_log = |end: usize| rebuild_log(&signals[..end]).0.contains(&id);
+    let mut is_lost_by_takeover = false;
+    for (at, node, fact) in emitted_facts(&signals[..recovered]) {
+        match fact {
+            Fact::Recovered(_) if is_in_log(at) != is_in_log(at + 1) => {
+                is_lost_by_takeover = is_in_log(at) && takes_over(signals, at, node);
+            }
+            Fact::Logged { key, value, .. }
+                if (key, value) == id && is_lost_by_takeover && is_in_log(at + 1) =>
+            {
+                if observed < at {
+                    return true;
+                }
+                is_lost_by_takeover = false;
+            }
+            _ => {}
+        }
+    }
+    false
 }
 
 fn verify_not_idempotent(cited: &[IndexedSignal], signals: &[Signal]) -> Result<(), String> {

@@ -134,6 +134,25 @@ fn a_write_that_was_acknowledged_and_never_logged_is_lost() {
 }
 
 #[test]
+fn a_write_that_a_takeover_lost_is_not_confused_with_a_later_equal_one() {
+    let trace = |response| {
+        let lost = [write(1, 7), logged(P1, 1, 7), ack(1), crash(P1), recovered(P2, 0)];
+        let again = [write(2, 7), logged(P2, 1, 7), response];
+        [&lost[..], &again, &[crash(P2), boot(P2), recovered(P2, 0)]].concat()
+    };
+    untested(ACKNOWLEDGED, &trace(DISTURBED));
+    illegal(ACKNOWLEDGED, &trace(ack(2)));
+}
+
+#[test]
+fn a_write_beyond_a_gap_is_lost_only_if_its_node_recovers_without_it() {
+    let kept = [write(1, 7), logged(P1, 2, 7), ack(1), boot(P1), recovered(P1, 2)];
+    illegal(PREFIX, &kept);
+    legal(ACKNOWLEDGED, &kept);
+    illegal(ACKNOWLEDGED, &[&kept[..], &[boot(P1), recovered(P1, 1)]].concat());
+}
+
+#[test]
 fn a_response_may_arrive_after_the_recovery() {
     let trace = |between| [&observed_then_recovered(&[], 0)[..], &[between, ack(1)]].concat();
     legal(
