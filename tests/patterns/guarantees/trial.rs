@@ -101,11 +101,20 @@ impl Trial {
         outcome
     }
 
-    /// Returns the liveness properties that hold in a longer run, if a seed has ended with unfinished
-    /// work. They have no deadline, and a rare draw of timeouts causes a retry storm that drains
+    /// Returns the liveness properties that hold in a longer run, if a seed violates one in force.
+    /// They have no deadline, and a rare draw of timeouts causes a backlog of retries that drains
     /// slowly. No fixed seed does, so there a slow recovery still fails.
-    fn holding_later(&self, seed: u64, results: &[CheckResult]) -> Vec<&'static str> {
-        if has_fixed_seeds() || !violates("progress", results) {
+    fn holding_later(
+        &self,
+        seed: u64,
+        results: &[CheckResult],
+        in_force: &[&str],
+    ) -> Vec<&'static str> {
+        let checkers = self.plan.checkers();
+        let is_liveness =
+            |property: &&str| checkers.iter().any(|it| it.eventual().contains(property));
+        let is_late = in_force.iter().copied().filter(is_liveness).any(|it| violates(it, results));
+        if has_fixed_seeds() || !is_late {
             return Vec::new();
         }
         let sets = [("run.for", LONG_RUN_SECONDS), ("run.quiet_tail", LONG_RUN_SECONDS - 1)]
@@ -114,9 +123,6 @@ impl Trial {
         let plan = load(&Registry::built_in(), &self.plan.name, &text).expect("it still loads");
         let (_, later) = plan.runner().judge(Seed(seed));
         let holding = later.iter().filter(|result| matches!(result.verdict, Verdict::Holds));
-        let checkers = plan.checkers();
-        let is_liveness =
-            |property: &&str| checkers.iter().any(|it| it.eventual().contains(property));
         holding.map(|result| result.property).filter(is_liveness).collect()
     }
 
@@ -135,8 +141,12 @@ impl Outcome {
     /// to check that the result is the same.
     fn run_seed(&mut self, trial: &Trial, runner: &mut Runner<'_>, seed: u64) {
         let (hash, results) = runner.judge(Seed(seed));
-        let is_progress_due = self.in_force.contains(&"progress");
-        let late = if is_progress_due { trial.holding_later(seed, &results) } else { Vec::new() };
+        let has_violation = results.iter().any(is_violated);
+        let late = if has_violation {
+            trial.holding_later(seed, &results, &self.in_force)
+        } else {
+            Vec::new()
+        };
         for result in results.iter().filter(|result| self.in_force.contains(&result.property)) {
             if result.exercised > 0 {
                 self.exercised.insert(result.property);
@@ -151,7 +161,7 @@ impl Outcome {
             };
             self.failures.entry(result.property).or_insert((seed, reason));
         }
-        if results.iter().any(is_violated) {
+        if has_violation {
             self.reruns += 1;
             let recorded = runner.run(Seed(seed), Recording::Full);
             let verdict = |result: &CheckResult| (result.property, discriminant(&result.verdict));
