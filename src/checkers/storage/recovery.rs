@@ -46,6 +46,9 @@ const REFUSAL: &str = "recovery.refusal";
 const PROPERTIES: [&str; 5] = [PREFIX, ACKNOWLEDGED, READ, IDEMPOTENT, REFUSAL];
 const ARIES: &str = "Mohan and others 1992, ARIES";
 
+const MISPLACED_WRITE: &str = "a write was logged at a position that does not continue the log \
+    (see recovery.prefix), so it is open whether a recovery has kept it";
+
 /// The check's registry entry.
 pub(crate) const ENTRY: CheckEntry = CheckEntry {
     name: "Recovery",
@@ -94,6 +97,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
             synced_lsn: ByNode::default(),
             violations: Default::default(),
             exercised: [0; 5],
+            is_undecided: [false; 5],
         }))
     },
 };
@@ -112,6 +116,8 @@ struct Recovery {
     /// The first violation of each property.
     violations: [Option<Witness>; 5],
     exercised: [u64; 5],
+    /// Whether a recovery may have lost a write of each property.
+    is_undecided: [bool; 5],
 }
 
 /// The state that a node reported after a recovery.
@@ -133,6 +139,7 @@ impl Checker for Recovery {
         self.refused.iter_mut().for_each(|refused| *refused = None);
         self.synced_lsn.iter_mut().for_each(|last_lsn| *last_lsn = 0);
         (self.violations, self.exercised) = (Default::default(), [0; 5]);
+        self.is_undecided = [false; 5];
     }
 
     fn on_signal(&mut self, signal: &Signal) {
@@ -194,7 +201,13 @@ impl Checker for Recovery {
         let results = results.map(|(((&name, (one, many)), violation), exercised)| {
             check_result(name, violation.clone(), exercised, pluralize(exercised, one, many))
         });
-        results.collect()
+        let mut results: Vec<CheckResult> = results.collect();
+        for (result, is_undecided) in results.iter_mut().zip(self.is_undecided) {
+            if is_undecided && !matches!(result.verdict, Verdict::Violated(_)) {
+                result.verdict = Verdict::Unknown(MISPLACED_WRITE.to_owned());
+            }
+        }
+        results
     }
 
     fn premises(&self, property: &str) -> &'static [Premise] {
@@ -287,6 +300,8 @@ impl Recovery {
                 if let Some(lost) = self.log.earliest(&recovered.lost, observed_at) {
                     self.record_loss(property, lost);
                 }
+                self.is_undecided[property_slot(property)] |=
+                    self.log.earliest(&recovered.undecided, observed_at).is_some();
             }
         }
         let signal = *signal;

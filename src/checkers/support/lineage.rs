@@ -79,6 +79,8 @@ pub(crate) struct RecoveryInfo {
     pub(crate) synced: u64,
     /// The writes dropped from the log that clients may have observed.
     pub(crate) lost: Vec<WriteId>,
+    /// The observed writes that the node may have kept, at positions that never fitted the log.
+    pub(crate) undecided: Vec<WriteId>,
 }
 
 /// The reason a write is missing from the authoritative log.
@@ -105,6 +107,11 @@ pub(crate) struct WriteStatus {
     pub(crate) lost: Option<(LossCause, Signal)>,
     /// The write's latest log entry on any node, used when a new leader's log restores the write.
     latest_entry: Option<Signal>,
+    /// Whether `acked` precedes a takeover that has lost the write. It then says nothing about an
+    /// equal write that is logged later.
+    is_ack_stale: bool,
+    /// The same for `read`.
+    is_read_stale: bool,
 }
 
 /// One node's applied and synced LSNs in the authoritative log.
@@ -243,10 +250,8 @@ impl AuthoritativeLog {
         if lsn != self.changes.len() as u64 + 1 {
             return if known { LogEvent::Irrelevant } else { LogEvent::Misplaced };
         }
-        // Clients have observed the entry that the takeover lost, not this one.
-        if write.logged.is_some() && matches!(write.lost, Some((LossCause::Takeover, _))) {
-            (write.acked, write.read) = (None, None);
-        }
+        write.acked.take_if(|_| write.is_ack_stale);
+        write.read.take_if(|_| write.is_read_stale);
         self.append(*signal);
         let progress = self.nodes.of(node);
         progress.applied = progress.applied.max(lsn);
@@ -262,6 +267,7 @@ impl AuthoritativeLog {
         let write = self.writes.entry_or_default(id);
         if !write.is_in_log() {
             (write.logged, write.lost) = (Some((self.changes.len() as u64, logged)), None);
+            (write.is_ack_stale, write.is_read_stale) = (false, false);
         }
     }
 
@@ -313,15 +319,18 @@ impl AuthoritativeLog {
             progress.synced = last_lsn;
         }
         let candidates = self.truncate(last_lsn);
-        let is_kept = |id: &WriteId| self.write(*id).is_some_and(|it| it.is_misplaced_in(signal));
-        let (kept, mut lost): (Vec<WriteId>, Vec<WriteId>) =
-            candidates.into_iter().partition(is_kept);
-        self.unlogged = kept;
+        let is_undecided = |id: &WriteId| {
+            cause == LossCause::OwnRecovery
+                && self.write(*id).is_some_and(|write| write.is_misplaced_in(signal))
+        };
+        let (undecided, mut lost): (Vec<WriteId>, Vec<WriteId>) =
+            candidates.into_iter().partition(is_undecided);
+        self.unlogged.extend(&undecided);
         lost.retain(|id| {
             let write = self.writes.get_mut(id).filter(|write| write.lost.is_none());
             let write = write.filter(|_| !restored.contains(id));
             let write = write.filter(|write| write.logged.is_none_or(|(lsn, _)| lsn > last_lsn));
-            write.map(|write| write.lost = Some((cause, *signal))).is_some()
+            write.map(|write| write.lose(cause, signal)).is_some()
         });
         let reached = synced.max(applied);
         RecoveryInfo {
@@ -333,6 +342,7 @@ impl AuthoritativeLog {
             reached,
             synced,
             lost,
+            undecided,
         }
     }
 
@@ -368,10 +378,13 @@ impl AuthoritativeLog {
         if write.logged.is_none() {
             self.unlogged.push(id);
         }
-        match event {
-            LogEvent::Acknowledged(_) => write.acked.get_or_insert(*signal),
-            _ => write.read.get_or_insert(*signal),
+        let (first, is_stale) = match event {
+            LogEvent::Acknowledged(_) => (&mut write.acked, &mut write.is_ack_stale),
+            _ => (&mut write.read, &mut write.is_read_stale),
         };
+        if std::mem::take(is_stale) || first.is_none() {
+            *first = Some(*signal);
+        }
         event
     }
 
@@ -465,6 +478,12 @@ impl AuthoritativeLog {
             let lsn = write.logged.map_or(0, |(lsn, _)| lsn);
             fold.words([u64::from(*key), value.cast_unsigned(), lsn, lost]);
             fold.words([write.acked.is_some(), write.read.is_some()].map(u64::from));
+            if write.is_ack_stale || write.is_read_stale {
+                fold.words([write.is_ack_stale, write.is_read_stale].map(u64::from));
+            }
+            if let Some((author, lsn)) = write.misplaced_entry() {
+                fold.words([u64::from(author.0), lsn]);
+            }
         }
         self.node_logs.fold(&self.changes, fold);
     }
@@ -476,17 +495,28 @@ impl WriteStatus {
         self.logged.is_some() && self.lost.is_none()
     }
 
-    /// Returns whether a recovered log has the write, at a position that never fitted the
-    /// authoritative log. Such a write is not lost.
-    fn is_misplaced_in(&self, recovery: &Signal) -> bool {
-        let entry = self.latest_entry.filter(|_| self.logged.is_none());
-        match (entry.map(|entry| entry.what), recovery.what) {
-            (
-                Some(SignalKind::Stated(author, Fact::Logged { lsn, .. })),
-                SignalKind::Stated(node, Fact::Recovered(last_lsn)),
-            ) => author == node && lsn <= last_lsn,
-            _ => false,
+    fn lose(&mut self, cause: LossCause, recovery: &Signal) {
+        self.lost = Some((cause, *recovery));
+        if cause == LossCause::Takeover && self.logged.is_some() {
+            (self.is_ack_stale, self.is_read_stale) = (self.acked.is_some(), self.read.is_some());
         }
+    }
+
+    /// Returns the author and LSN of the write's latest entry, if none has fitted the log.
+    fn misplaced_entry(&self) -> Option<(NodeId, u64)> {
+        let entry = self.latest_entry.filter(|_| self.logged.is_none() && self.lost.is_none())?;
+        match entry.what {
+            SignalKind::Stated(author, Fact::Logged { lsn, .. }) => Some((author, lsn)),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the log of a recovery reaches the write's misplaced entry.
+    fn is_misplaced_in(&self, recovery: &Signal) -> bool {
+        let SignalKind::Stated(node, Fact::Recovered(last_lsn)) = recovery.what else {
+            return false;
+        };
+        self.misplaced_entry().is_some_and(|(author, lsn)| author == node && lsn <= last_lsn)
     }
 }
 

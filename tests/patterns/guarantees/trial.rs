@@ -156,6 +156,8 @@ impl Outcome {
                 Verdict::Violated(witness) => witness.sentence.clone(),
                 // Checks that identify a version by its value cannot handle repeated values.
                 Verdict::Unknown(why) if why.contains("more than once") => continue,
+                // It follows a violation of that property, which is judged by itself.
+                Verdict::Unknown(why) if why.contains("see recovery.prefix") => continue,
                 Verdict::Unknown(why) => format!("unknown: {why}"),
                 Verdict::Holds | Verdict::NotExercised => continue,
             };

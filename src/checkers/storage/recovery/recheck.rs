@@ -319,7 +319,7 @@ pub(crate) fn verify_lost_by_recovery(
     let mut later = emitted_facts(signals).filter(|(at, ..)| (recovered + 1..until).contains(at));
     let returned = later.any(|recovery| serves(&recovery) && is_in_log(recovery.0 + 1));
     ensure(is_before || observed < recovered, "it came after the recovery")?;
-    ensure(is_before || !has_own_entry(signals, recovered, id), "the node's own log has it")?;
+    ensure(is_before || !has_own_entry(signals, recovered, id), "the node's own log may have it")?;
     ensure(!is_other_entry(signals, recovered, observed, id), "an earlier entry was observed")?;
     ensure(is_before || is_known, "nobody ever wrote it")?;
     ensure(is_before || !lost_before, "it was lost before")?;
@@ -330,7 +330,7 @@ pub(crate) fn verify_lost_by_recovery(
     ensure(!logged.iter().any(again), "it was logged again")
 }
 
-/// Returns whether the recovering node was the last to log the write, within the log that it recovers.
+/// Returns whether a node that recovers its own log was the last to log the write, within that log.
 fn has_own_entry(signals: &[Signal], recovered: usize, id: WriteId) -> bool {
     let SignalKind::Stated(node, Fact::Recovered(last_lsn)) = signals[recovered].what else {
         return false;
@@ -340,25 +340,24 @@ fn has_own_entry(signals: &[Signal], recovered: usize, id: WriteId) -> bool {
         _ => None,
     });
     entries.last().is_some_and(|(by, lsn)| by == node && lsn <= last_lsn)
+        && !takes_over(signals, recovered, node)
 }
 
-/// Returns whether a takeover has lost the write, and an equal one was logged between the
-/// observation and this recovery.
+/// Returns whether a takeover has lost the write after the observation, and an equal one was logged
+/// before this recovery.
 fn is_other_entry(signals: &[Signal], recovered: usize, observed: usize, id: WriteId) -> bool {
     let is_in_log = |end: usize| rebuild_log(&signals[..end]).0.contains(&id);
     let mut is_lost_by_takeover = false;
     for (at, node, fact) in emitted_facts(&signals[..recovered]) {
         match fact {
             Fact::Recovered(_) if is_in_log(at) != is_in_log(at + 1) => {
-                is_lost_by_takeover = is_in_log(at) && takes_over(signals, at, node);
+                is_lost_by_takeover =
+                    observed < at && is_in_log(at) && takes_over(signals, at, node);
             }
             Fact::Logged { key, value, .. }
                 if (key, value) == id && is_lost_by_takeover && is_in_log(at + 1) =>
             {
-                if observed < at {
-                    return true;
-                }
-                is_lost_by_takeover = false;
+                return true;
             }
             _ => {}
         }

@@ -135,21 +135,27 @@ fn a_write_that_was_acknowledged_and_never_logged_is_lost() {
 
 #[test]
 fn a_write_that_a_takeover_lost_is_not_confused_with_a_later_equal_one() {
-    let trace = |response| {
-        let lost = [write(1, 7), logged(P1, 1, 7), ack(1), crash(P1), recovered(P2, 0)];
-        let again = [write(2, 7), logged(P2, 1, 7), response];
-        [&lost[..], &again, &[crash(P2), boot(P2), recovered(P2, 0)]].concat()
+    let trace = |again: &[SignalKind]| {
+        let lost =
+            [write(1, 7), logged(P1, 1, 7), ack(1), crash(P1), recovered(P2, 0), write(2, 7)];
+        [&lost[..], again, &[crash(P2), boot(P2), recovered(P2, 0)]].concat()
     };
-    untested(ACKNOWLEDGED, &trace(DISTURBED));
-    illegal(ACKNOWLEDGED, &trace(ack(2)));
+    untested(ACKNOWLEDGED, &trace(&[logged(P2, 1, 7)]));
+    illegal(ACKNOWLEDGED, &trace(&[logged(P2, 1, 7), ack(2)]));
+    illegal(ACKNOWLEDGED, &trace(&[ack(2), logged(P2, 1, 7)]));
 }
 
 #[test]
-fn a_write_beyond_a_gap_is_lost_only_if_its_node_recovers_without_it() {
-    let kept = [write(1, 7), logged(P1, 2, 7), ack(1), boot(P1), recovered(P1, 2)];
-    illegal(PREFIX, &kept);
-    legal(ACKNOWLEDGED, &kept);
-    illegal(ACKNOWLEDGED, &[&kept[..], &[boot(P1), recovered(P1, 1)]].concat());
+fn a_misplaced_write_is_undecided_until_a_recovery_ends_before_it() {
+    let check = CheckCase::of("Recovery");
+    let beyond_a_gap = [write(1, 7), logged(P1, 2, 7), ack(1), boot(P1), recovered(P1, 2)];
+    let overwriting =
+        [write(1, 7), logged(P1, 1, 8), logged(P1, 1, 7), ack(1), boot(P1), recovered(P1, 1)];
+    for trace in [&beyond_a_gap[..], &overwriting] {
+        illegal(PREFIX, trace);
+        check.expect_verdict(ACKNOWLEDGED, &to_signals(trace), "unknown");
+        illegal(ACKNOWLEDGED, &[trace, &[boot(P1), recovered(P1, 0)]].concat());
+    }
 }
 
 #[test]
