@@ -23,7 +23,7 @@ use crate::{
         support::{
             address::{ResolvedRun, RunArguments},
             divergence,
-            limits::{truncation_note, whole_run},
+            limits::truncation_note,
             panics::{blame, catch_panic},
         },
     },
@@ -98,8 +98,8 @@ pub(crate) fn replay(environment: &Environment<'_>, arguments: &Arguments) -> Co
         }
     };
     environment.eprint(&truncation_note(&runner, &run));
-    let comparison = match whole_run(&resolved.file.plan, &run) {
-        Ok(whole) => compare(&resolved, &whole, &runner, &divergence::describe_events(&run)),
+    let comparison = match resolved.compared_run(&run) {
+        Ok(compared) => compare(&resolved, &compared, &runner, &divergence::describe_events(&run)),
         Err(code) => return code,
     };
     drop(runner);

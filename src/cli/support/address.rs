@@ -39,6 +39,7 @@ use crate::{
     },
 };
 use std::{
+    borrow::Cow,
     fmt,
     path::{Path, PathBuf},
     str::FromStr,
@@ -163,6 +164,25 @@ pub(crate) struct ResolvedRun {
 }
 
 impl ResolvedRun {
+    /// Returns whether the address or the recording has a hash.
+    fn expects_hash(&self) -> bool {
+        self.recorded.is_some() || self.hash.is_some()
+    }
+
+    fn accepts_hash(&self, hash: u128) -> bool {
+        self.recorded.as_ref().is_none_or(|(_, recorded)| recorded.address().1 == hash)
+            && self.hash.as_ref().is_none_or(|expected| expected.matches(hash))
+    }
+
+    /// Returns the run to compare with the address. If a recording ends early, an address can have
+    /// the hash of that part or of the whole run.
+    pub(crate) fn compared_run<'a>(&self, observed: &'a Run) -> Result<Cow<'a, Run>, Code> {
+        if self.expects_hash() && self.accepts_hash(observed.hash) {
+            return Ok(Cow::Borrowed(observed));
+        }
+        whole_run(&self.file.plan, observed)
+    }
+
     /// Returns the run's shortest `SCENARIO@SEED` and its overrides, quoted for a shell.
     pub(crate) fn address(&self) -> String {
         match &self.recorded {
@@ -236,14 +256,11 @@ impl Environment<'_> {
         resolved: &ResolvedRun,
         observed: &Run,
     ) -> Result<(), Code> {
-        let recorded = resolved.recorded.as_ref().map(|(_, recorded)| recorded.address().1);
-        if recorded.is_none() && resolved.hash.is_none() {
+        if !resolved.expects_hash() {
             return Ok(());
         }
-        let hash = whole_run(&resolved.file.plan, observed)?.hash;
-        if recorded.is_none_or(|recorded| recorded == hash)
-            && resolved.hash.as_ref().is_none_or(|expected| expected.matches(hash))
-        {
+        let hash = resolved.compared_run(observed)?.hash;
+        if resolved.accepts_hash(hash) {
             return Ok(());
         }
         let run = &arguments.run;

@@ -34,7 +34,7 @@ pub(crate) fn truncation_note(runner: &Runner<'_>, run: &Run) -> String {
 
 /// Returns the run whose hash and verdicts stand for a recorded one. A recording has lower limits, so
 /// one that has stopped early is repeated without recording.
-pub(crate) fn whole_run<'a>(plan: &Plan, recorded: &'a Run) -> Result<Cow<'a, Run>, Code> {
+pub(super) fn whole_run<'a>(plan: &Plan, recorded: &'a Run) -> Result<Cow<'a, Run>, Code> {
     if recorded.end.outcome != StopReason::LimitReached {
         return Ok(Cow::Borrowed(recorded));
     }
