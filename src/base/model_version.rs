@@ -222,12 +222,12 @@ corrections! {
 
         // The patterns
 
+        /// A refused transfer asks for a session or lease at most once per millisecond.
+        BeginRequestsPaced,
         /// A consumer's crash fails one delivery, even if its late polls have drawn further batches.
         CrashFailsOneDelivery,
         /// A broker also ignores a delayed request to join from a member that it cannot reach.
         DelayedJoinIgnoredInOutage,
-        /// A worker that retries immediately asks for a lease at most once per millisecond.
-        LeaseRequestsPaced,
         /// A primary refuses a session token of its own term beyond its log, instead of deferring it.
         LostTokenRefused,
 

@@ -60,7 +60,8 @@ crate::settings! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
     #[serde(deny_unknown_fields)]
     pub enum Backoff {
-        /// Retry immediately, but ask for a lease at most once per millisecond.
+        /// Retry immediately, but repeat a refused request for a session or lease at most once per
+        /// millisecond.
         Immediate,
         /// Double the delay after each attempt.
         Exponential {

@@ -24,9 +24,9 @@ use crate::{
 };
 use serde::Serialize;
 
-/// The least time between a transfer's requests for a lease. A refusal does not name its request, so
-/// without a pause every duplicate would start another endless chain of requests.
-const LEASE_REQUEST_INTERVAL: Duration = Duration::from_millis(1);
+/// The least time between a transfer's requests for a session or lease. A refusal does not name its
+/// request, so without a pause every duplicate would start another endless chain of requests.
+const BEGIN_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A transfer in progress at a worker.
 #[derive(Clone, Serialize)]
@@ -40,7 +40,7 @@ pub(super) struct PendingTransfer {
     /// The current attempt's session id, fencing token or counter.
     attempt_id: u64,
     rows: Table<u32, Row>,
-    /// The time of the lease request or of the start of the backoff.
+    /// The time of the request for a session or lease, or of the start of the backoff.
     since: Time,
     /// The duration of the last backoff.
     last_backoff: Duration,
@@ -113,7 +113,7 @@ impl Locking {
             Scheme::Optimistic => (TransferPhase::Reading, 1 + u64::from(transfer.failures)),
             Scheme::Pessimistic | Scheme::Leases => (TransferPhase::Beginning, 0),
         };
-        if ctx.config().scheme == Scheme::Leases {
+        if ctx.config().scheme != Scheme::Optimistic {
             transfer.since = ctx.now();
         }
         self.send_request(op, ctx);
@@ -212,7 +212,7 @@ impl Locking {
         transfer.failures = transfer.failures.saturating_add(1);
         transfer.phase = TransferPhase::BackingOff;
         let delay = match ctx.config().backoff {
-            Backoff::Immediate => match pause_before_lease_request(transfer, ctx) {
+            Backoff::Immediate => match pause_before_begin(transfer, ctx) {
                 Duration::ZERO => return self.start_attempt(op, ctx),
                 pause => pause.into(),
             },
@@ -244,13 +244,13 @@ impl Locking {
     }
 }
 
-/// Returns the rest of [`LEASE_REQUEST_INTERVAL`], or zero if the scheme has no leases.
-fn pause_before_lease_request(transfer: &PendingTransfer, ctx: &mut Ctx<'_>) -> Duration {
-    if ctx.config().scheme != Scheme::Leases || !ctx.has(Correction::LeaseRequestsPaced) {
+/// Returns the rest of [`BEGIN_INTERVAL`], or zero if the failed attempt had begun.
+fn pause_before_begin(transfer: &PendingTransfer, ctx: &mut Ctx<'_>) -> Duration {
+    if transfer.attempt_id != 0 || !ctx.has(Correction::BeginRequestsPaced) {
         return Duration::ZERO;
     }
     let elapsed = ctx.now().saturating_since(transfer.since);
-    LEASE_REQUEST_INTERVAL - elapsed.min(LEASE_REQUEST_INTERVAL)
+    BEGIN_INTERVAL - elapsed.min(BEGIN_INTERVAL)
 }
 
 /// Returns the next keys to read and their lock mode: all keys at once, or one at a time when
