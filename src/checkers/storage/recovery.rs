@@ -24,6 +24,7 @@
 //! This file is long because its properties all read the same record of recoveries.
 
 use crate::checkers::{
+    Verdict,
     prelude::*,
     support::{
         lineage::{AuthoritativeLog, LogEvent, LossCause, RecoveryInfo, WriteId, WriteStatus},
