@@ -222,7 +222,7 @@ corrections! {
 
         // The patterns
 
-        /// A refused transfer asks for a session or lease at most once per millisecond.
+        /// An immediate retry waits a millisecond if it was refused its session or lease.
         BeginRequestsPaced,
         /// A consumer's crash fails one delivery, even if its late polls have drawn further batches.
         CrashFailsOneDelivery,

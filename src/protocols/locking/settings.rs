@@ -60,8 +60,7 @@ crate::settings! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
     #[serde(deny_unknown_fields)]
     pub enum Backoff {
-        /// Retry immediately, but repeat a refused request for a session or lease at most once per
-        /// millisecond.
+        /// Retry immediately, or after 1 ms if a session or lease was refused.
         Immediate,
         /// Double the delay after each attempt.
         Exponential {

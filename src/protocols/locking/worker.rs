@@ -24,9 +24,9 @@ use crate::{
 };
 use serde::Serialize;
 
-/// The least time between a transfer's requests for a session or lease. A refusal does not name its
+/// The pause before an immediate retry asks for a session or lease again. A refusal does not name its
 /// request, so without a pause every duplicate would start another endless chain of requests.
-const BEGIN_INTERVAL: Duration = Duration::from_millis(1);
+const BEGIN_PAUSE: Duration = Duration::from_millis(1);
 
 /// A transfer in progress at a worker.
 #[derive(Clone, Serialize)]
@@ -40,7 +40,7 @@ pub(super) struct PendingTransfer {
     /// The current attempt's session id, fencing token or counter.
     attempt_id: u64,
     rows: Table<u32, Row>,
-    /// The time of the request for a session or lease, or of the start of the backoff.
+    /// The time of the lease request or of the start of the backoff.
     since: Time,
     /// The duration of the last backoff.
     last_backoff: Duration,
@@ -113,7 +113,7 @@ impl Locking {
             Scheme::Optimistic => (TransferPhase::Reading, 1 + u64::from(transfer.failures)),
             Scheme::Pessimistic | Scheme::Leases => (TransferPhase::Beginning, 0),
         };
-        if ctx.config().scheme != Scheme::Optimistic {
+        if ctx.config().scheme == Scheme::Leases {
             transfer.since = ctx.now();
         }
         self.send_request(op, ctx);
@@ -212,10 +212,8 @@ impl Locking {
         transfer.failures = transfer.failures.saturating_add(1);
         transfer.phase = TransferPhase::BackingOff;
         let delay = match ctx.config().backoff {
-            Backoff::Immediate => match pause_before_begin(transfer, ctx) {
-                Duration::ZERO => return self.start_attempt(op, ctx),
-                pause => pause.into(),
-            },
+            Backoff::Immediate if needs_pause(transfer, ctx) => BEGIN_PAUSE.into(),
+            Backoff::Immediate => return self.start_attempt(op, ctx),
             Backoff::Exponential { base, cap, jitter } => {
                 match (Retry::Exponential { base, cap, jitter }).after(transfer.failures) {
                     rpc::Backoff::Later(delay) => delay,
@@ -244,13 +242,10 @@ impl Locking {
     }
 }
 
-/// Returns the rest of [`BEGIN_INTERVAL`], or zero if the failed attempt had begun.
-fn pause_before_begin(transfer: &PendingTransfer, ctx: &mut Ctx<'_>) -> Duration {
-    if transfer.attempt_id != 0 || !ctx.has(Correction::BeginRequestsPaced) {
-        return Duration::ZERO;
-    }
-    let elapsed = ctx.now().saturating_since(transfer.since);
-    BEGIN_INTERVAL - elapsed.min(BEGIN_INTERVAL)
+/// Returns whether the failed attempt was refused its session or lease. The model checker needs no
+/// pause, because it merges equal states, and a timer would use up its budget.
+fn needs_pause(transfer: &PendingTransfer, ctx: &mut Ctx<'_>) -> bool {
+    transfer.attempt_id == 0 && ctx.has(Correction::BeginRequestsPaced) && !ctx.is_model_checked()
 }
 
 /// Returns the next keys to read and their lock mode: all keys at once, or one at a time when

@@ -97,6 +97,10 @@ impl<P: Protocol> Ctx<'_, P> {
         self.core().setup.script.version.has(correction)
     }
 
+    pub(crate) fn is_model_checked(&mut self) -> bool {
+        self.core().capture.is_some()
+    }
+
     pub(crate) fn is_down(&mut self, node: NodeId) -> bool {
         matches!(self.liveness(node), Liveness::Killed | Liveness::Off)
     }
