@@ -28,6 +28,10 @@ pub(super) fn clip(text: &str, width: usize) -> String {
         room -= char_width;
         clipped.push(symbol);
     }
+    // A sequence, such as a digit with an emoji selector, can be wider than the sum of its characters.
+    while !clipped.is_empty() && display_width(&clipped) >= width {
+        clipped.pop();
+    }
     if width > 0 {
         clipped.push('…');
     }
@@ -95,6 +99,12 @@ mod tests {
         assert_eq!(format_instant(at, Some(at)), "0.055s");
         assert_eq!(format_instant(at, Some(Time::from_nanos(55_000_000))), "0.055123s");
         assert_eq!(format_instant(at, Some(Time::from_nanos(55_123_455))), "0.055123456s");
+    }
+
+    #[test]
+    fn clipping_counts_an_emoji_sequence_with_its_whole_width() {
+        assert_eq!(clip("0\u{fe0f}ab", 2), "0…");
+        assert_eq!(clip("0\u{fe0f}ab", 3), "0\u{fe0f}…");
     }
 
     proptest! {
