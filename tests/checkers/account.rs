@@ -208,6 +208,9 @@ fn judging_an_exported_history_gives_the_verdict_of_its_run_or_a_usage_hint() {
             })
         {
             ("objects", expected_exit_code(&run, &["linearizable"]))
+        } else if all(|operation| matches!(operation, Operation::Audit)) {
+            // Without a transfer, `judge` does not infer a bank.
+            ("others", 2)
         } else if all(|operation| {
             matches!(operation, Operation::Transfer { .. } | Operation::Audit)
         }) {
