@@ -255,9 +255,11 @@ fn verify_lost_write(
         _ => None,
     });
     let Some((observed_at, id)) = observed else { return Err("nobody heard of it".to_owned()) };
-    ensure(!is_other_entry(signals, *position, observed_at, id), "an earlier entry was observed")?;
     let was_observed = observed_at < *position && was_written(&signals[..observed_at], id);
-    if !was_observed || !is_unserved(signals, *position, *node, id) {
+    if was_observed && is_unserved(signals, *position, *node, id) {
+        let is_other = is_other_entry(signals, *position, observed_at, id);
+        ensure(!is_other, "an earlier entry was observed")?;
+    } else {
         verify_lost_by_recovery(signals, *position, observed_at, id)?;
     }
     let is_relevant = |(_, signal): &IndexedSignal| match signal.what {

@@ -63,11 +63,11 @@ impl<P: Protocol> Ctx<'_, P> {
     /// Returns the incarnation of a node whose kernel would answer a TCP keepalive: it is up or
     /// paused, and no partition is in the way.
     pub(crate) fn probe(&mut self, node: NodeId) -> Option<u16> {
-        let me = self.me();
-        let core = self.core();
-        if core.capture.is_some() {
+        if self.is_model_checked() {
             return Some(0);
         }
+        let me = self.me();
+        let core = self.core();
         let is_cut = |from: NodeId, to: NodeId| {
             core.network.partition_between(from.into(), to.into()).is_some()
         };
@@ -79,7 +79,7 @@ impl<P: Protocol> Ctx<'_, P> {
     /// Identifies the connection to a node, which outlasts a partition and ends with its process.
     /// Returns `None` in the model checker, and where the run's version of the models does not know it.
     pub(crate) fn connection_to(&mut self, node: NodeId) -> Option<PeerConnection> {
-        if self.core().capture.is_some() || !self.has(Correction::DelayedJoinIgnored) {
+        if self.is_model_checked() || !self.has(Correction::DelayedJoinIgnored) {
             return None;
         }
         if !self.has(Correction::DelayedJoinIgnoredInOutage) {
@@ -117,7 +117,7 @@ impl<P: Protocol> Ctx<'_, P> {
 
     /// Returns the state of a node's process. The model checker treats every node as running.
     pub(crate) fn liveness(&mut self, node: NodeId) -> Liveness {
-        if self.core().capture.is_some() {
+        if self.is_model_checked() {
             return Liveness::Running;
         }
         let runtime = self.core().runtime(node);
