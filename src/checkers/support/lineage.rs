@@ -102,6 +102,8 @@ pub(crate) struct WriteStatus {
     /// logged again.
     pub(crate) logged: Option<(u64, Signal)>,
     pub(crate) acked: Option<Signal>,
+    /// Like `acked`, but a later equal write does not clear it. Only metrics read it.
+    was_acked: bool,
     /// The completion of the first read that returned the write.
     pub(crate) read: Option<Signal>,
     pub(crate) lost: Option<(LossCause, Signal)>,
@@ -378,6 +380,7 @@ impl AuthoritativeLog {
         if write.logged.is_none() {
             self.unlogged.push(id);
         }
+        write.was_acked |= matches!(event, LogEvent::Acknowledged(_));
         let (first, is_stale) = match event {
             LogEvent::Acknowledged(_) => (&mut write.acked, &mut write.is_ack_stale),
             _ => (&mut write.read, &mut write.is_read_stale),
@@ -537,7 +540,7 @@ impl LostWriteCounter {
 
     /// Returns the number of acknowledged writes missing from the authoritative log.
     pub fn acknowledged(&self) -> u64 {
-        self.0.count_writes(|write| write.acked.is_some() && write.lost.is_some())
+        self.0.count_writes(|write| write.was_acked && write.lost.is_some())
     }
 }
 
@@ -553,6 +556,17 @@ pub(crate) fn write_id(logged: &Signal) -> Option<WriteId> {
 mod tests {
     use super::*;
     use crate::checkers::support::litmus::{log::*, *};
+
+    #[test]
+    fn a_write_that_two_takeovers_lose_counts_as_lost() {
+        let first = [write(1, 7), logged(P1, 1, 7), ack(1), crash(P1), recovered(P2, 0)];
+        let second = [logged(P2, 1, 7), crash(P2), boot(P1), recovered(P1, 0)];
+        let mut counter = LostWriteCounter::default();
+        for signal in to_signals(&[&first[..], &second].concat()) {
+            counter.on_signal(&signal);
+        }
+        assert_eq!(counter.acknowledged(), 1);
+    }
 
     #[test]
     fn state_hash_depends_on_whether_the_log_has_a_primary() {
