@@ -183,6 +183,12 @@ pub trait Checker: Send {
     fn broken(&mut self) -> Vec<&'static str> {
         Vec::new()
     }
+
+    /// Returns whether the events so far make the verdict of an untimed safety property unknown, in a
+    /// way that later events cannot repair. The model checker then asks `finish` for the reason.
+    fn is_undecided(&self) -> bool {
+        false
+    }
 }
 
 /// Something that a run needs in order to exercise a property.

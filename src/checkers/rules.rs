@@ -292,6 +292,10 @@ impl Checker for Rules {
     fn broken(&mut self) -> Vec<&'static str> {
         self.monitor.violated_safety_rules()
     }
+
+    fn is_undecided(&self) -> bool {
+        self.monitor.has_undecided_safety_rule()
+    }
 }
 
 #[cfg(test)]

@@ -13,8 +13,8 @@
 //! read may hash like one not yet invoked. Equal checker states therefore share a monitor only if
 //! client progress is equal too. Otherwise the checker would see an operation twice and ignore it.
 //!
-//! Whether a property was exercised is evaluated on every new transition rather than per monitor,
-//! because counters are not part of the key.
+//! Whether a property was exercised or is undecided is evaluated on every new transition rather than
+//! per monitor, because that need not be part of the key.
 //!
 //! Limits: only safety properties, which a prefix of a run can violate.
 
@@ -25,7 +25,7 @@ use crate::{
         table::Table,
         time::Time,
     },
-    checkers::{Checker, EndOfRun, Verdict},
+    checkers::{CheckResult, Checker, EndOfRun, Verdict},
     engine::{
         events::signal::{Signal, SignalKind},
         sim::runner::{RunSummary, StopReason},
@@ -89,13 +89,19 @@ pub(super) struct Monitors {
     ids: BTreeMap<(u128, u64), u32>,
     /// The properties that were exercised on some path.
     exercised: BTreeSet<&'static str>,
+    /// The properties whose verdict is unknown on some path, with the first reason.
+    undecided: BTreeMap<&'static str, String>,
 }
 
 impl Monitors {
     /// Keeps the checkers that support model checking. Id 0 is their initial state.
     pub(super) fn new(checkers: Vec<Box<dyn Checker>>) -> Self {
-        let mut monitors =
-            Self { all: Vec::new(), ids: BTreeMap::new(), exercised: BTreeSet::new() };
+        let mut monitors = Self {
+            all: Vec::new(),
+            ids: BTreeMap::new(),
+            exercised: BTreeSet::new(),
+            undecided: BTreeMap::new(),
+        };
         let explorable = checkers.into_iter().filter(|checker| checker.fork().is_some());
         monitors.intern(explorable.collect(), 0);
         monitors
@@ -126,6 +132,7 @@ impl Monitors {
         }
         for checker in &checkers {
             self.record_exercised(checker.as_ref());
+            self.record_undecided(checker.as_ref());
         }
         let next = self.intern(checkers, client_progress);
         self.all[current.0 as usize].next.insert(source, next);
@@ -138,12 +145,25 @@ impl Monitors {
         if explorable.iter().all(|property| self.exercised.contains(property)) {
             return;
         }
-        let finish = EndOfRun { end: &PATH_END, waiting: &[], history: &[] };
-        for judgement in fork(checker).finish(&finish) {
+        for judgement in results_so_far(checker) {
             let is_violated = matches!(judgement.verdict, Verdict::Violated(_));
             let is_exercised = judgement.exercised > 0 || is_violated;
             if is_exercised && explorable.contains(&judgement.property) {
                 self.exercised.insert(judgement.property);
+            }
+        }
+    }
+
+    /// Records the properties whose verdict is unknown for a path that ends here.
+    fn record_undecided(&mut self, checker: &dyn Checker) {
+        if !checker.is_undecided() {
+            return;
+        }
+        for CheckResult { property, verdict, .. } in results_so_far(checker) {
+            if let Verdict::Unknown(reason) = verdict
+                && checker.explorable().contains(&property)
+            {
+                self.undecided.entry(property).or_insert(reason);
             }
         }
     }
@@ -185,6 +205,10 @@ impl Monitors {
         &self.exercised
     }
 
+    pub(super) fn undecided(&self) -> &BTreeMap<&'static str, String> {
+        &self.undecided
+    }
+
     /// Estimates the memory use, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         const CHECKER_BYTES: usize = 768;
@@ -200,6 +224,11 @@ impl Monitors {
 /// Clones a checker with its state.
 fn fork(checker: &dyn Checker) -> Box<dyn Checker> {
     checker.fork().expect("monitors keep only forkable checkers")
+}
+
+/// Returns a checker's results for a path that ends in its current state.
+fn results_so_far(checker: &dyn Checker) -> Vec<CheckResult> {
+    fork(checker).finish(&EndOfRun { end: &PATH_END, waiting: &[], history: &[] })
 }
 
 /// Hashes the states of the checkers that support exploration.

@@ -422,6 +422,11 @@ impl WorldModel {
         coverage.exercised.contains(property) && !coverage.reading_clocks.contains(property)
     }
 
+    /// Returns why the property's verdict is unknown on some path explored so far, if it is.
+    pub(crate) fn undecided_reason(&self, property: &str) -> Option<String> {
+        self.exploration_coverage().undecided.remove(property)
+    }
+
     /// Returns whether the property is an invariant that has read a clock, which withholds its verdict.
     pub(crate) fn reads_clock(&self, property: &str) -> bool {
         self.exploration_coverage().reading_clocks.contains(property)

@@ -215,6 +215,20 @@ fn explore_checks_safety_rules_and_lists_the_rules_it_cannot_check() {
 }
 
 #[test]
+fn explore_does_not_pass_a_rule_that_is_unknown_on_some_path() {
+    let folder = Folder::new("explore_unknown");
+    folder
+        .write("ci.ron", r#"{"odd": Never(event: (name: "request", when: "10 / (op - 2) = 1"))}"#);
+    let explore =
+        "explore small_outbox --set checks=[] --rules ci.ron --firings 0 --network multiset";
+    let holds = folder.expect(0, &format!("{explore} --operations 1"));
+    assert!(holds.contains("holds      rules.odd"), "{holds}");
+    let unknown = folder.expect(3, &format!("{explore} --operations 2"));
+    assert!(unknown.contains("unknown    rules.odd"), "{unknown}");
+    assert!(unknown.contains("22012"), "{unknown}");
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_log_gives_the_same_verdicts_in_every_encoding_and_layout() {
     let shop_rules = &shop_rules();

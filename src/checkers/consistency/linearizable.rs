@@ -144,6 +144,10 @@ impl Checker for Linearizable {
         let is_illegal = self.configurations().is_some_and(|all| all.is_illegal());
         is_illegal.then_some(history::LINEARIZABLE).into_iter().collect()
     }
+
+    fn is_undecided(&self) -> bool {
+        self.has_unsupported_operation()
+    }
 }
 
 fn unknown(reason: String) -> CheckResult {
@@ -160,15 +164,16 @@ impl Linearizable {
     /// model does not support.
     fn configurations(&self) -> Option<Configurations> {
         let initial = self.settings.initial;
-        let is_supported = |step: &ClientEvent| match step {
-            ClientEvent::Invoked(_, Operation::Cas { .. }) => {
-                self.settings.model == Registers::CasRegister
-            }
-            ClientEvent::Invoked(..) | ClientEvent::Ended(..) => true,
-        };
-        let all_supported = self.recorder.client_events(initial).all(|step| is_supported(&step));
-        all_supported
-            .then(|| Configurations::from_steps(self.recorder.client_events(initial), initial))
+        if self.has_unsupported_operation() {
+            return None;
+        }
+        Some(Configurations::from_steps(self.recorder.client_events(initial), initial))
+    }
+
+    fn has_unsupported_operation(&self) -> bool {
+        let is_cas = |event| matches!(event, ClientEvent::Invoked(_, Operation::Cas { .. }));
+        self.settings.model != Registers::CasRegister
+            && self.recorder.client_events(self.settings.initial).any(is_cas)
     }
 }
 
@@ -298,6 +303,8 @@ mod tests {
         legal(LINEARIZABLE, &trace);
         let case = CheckCase { settings: "(model: Register)", ..CheckCase::of("Linearizable") };
         case.expect_verdict(LINEARIZABLE, &to_signals(&trace), "unknown");
+        assert!(case.is_undecided(&to_signals(&trace)));
+        assert!(!case.is_undecided(&to_signals(&read(2, 1, 0))));
         let case = CheckCase { settings: "(initial: 3)", ..CheckCase::of("Linearizable") };
         case.expect_verdict(LINEARIZABLE, &to_signals(&trace), "violated");
     }

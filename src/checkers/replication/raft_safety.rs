@@ -440,8 +440,15 @@ impl Checker for RaftSafety {
     }
 
     fn broken(&mut self) -> Vec<&'static str> {
+        if self.reader.malformed().is_some() {
+            return Vec::new();
+        }
         let violations = NAMES.into_iter().zip(&self.state.violations);
         violations.filter_map(|(name, violation)| violation.as_ref().map(|_| name)).collect()
+    }
+
+    fn is_undecided(&self) -> bool {
+        self.reader.malformed().is_some() || self.state.gaps.iter().any(Option::is_some)
     }
 }
 

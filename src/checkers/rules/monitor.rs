@@ -175,6 +175,13 @@ impl Monitor {
         violated.map(|(rule, _)| rule.property).collect()
     }
 
+    pub(super) fn has_undecided_safety_rule(&self) -> bool {
+        let mut all = self.rules.rules.iter().zip(&self.states);
+        all.any(|(rule, state)| {
+            rule.is_safety() && (state.problem.is_some() || rule.null_comparison.is_some())
+        })
+    }
+
     /// Hashes the state of the safety rules, independently of the order in which keys appeared.
     pub(super) fn fold(&self, events: &impl Events, hasher: &mut StableHasher) {
         for (rule, state) in self.rules.rules.iter().zip(&self.states) {

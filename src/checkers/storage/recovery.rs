@@ -259,6 +259,10 @@ impl Checker for Recovery {
             .filter(|(_, violation)| violation.is_some());
         violation.map(|(&name, _)| name).collect()
     }
+
+    fn is_undecided(&self) -> bool {
+        self.is_undecided.contains(&true)
+    }
 }
 
 // Checking.

@@ -195,6 +195,10 @@ impl Checker for WithDeadlines {
     fn broken(&mut self) -> Vec<&'static str> {
         self.checker.broken()
     }
+
+    fn is_undecided(&self) -> bool {
+        self.checker.is_undecided()
+    }
 }
 
 /// Omits `Healed` from a fault-free run, where it must not start a grace period.

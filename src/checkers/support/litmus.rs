@@ -257,6 +257,13 @@ impl<'a> CheckCase<'a> {
         of_property.expect("a property of the check")
     }
 
+    /// Returns whether the model checker would learn that a verdict is unknown.
+    pub(crate) fn is_undecided(&self, signals: &[Signal]) -> bool {
+        let mut checker = self.build();
+        signals.iter().for_each(|signal| checker.on_signal(signal));
+        checker.is_undecided()
+    }
+
     #[track_caller]
     pub(crate) fn expect_verdict(
         &self,

@@ -211,4 +211,8 @@ impl Checker for Restricted {
         broken.retain(|name| self.explorable.contains(name));
         broken
     }
+
+    fn is_undecided(&self) -> bool {
+        self.checker.is_undecided()
+    }
 }

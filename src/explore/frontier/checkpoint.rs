@@ -70,6 +70,9 @@ struct Header {
     steps: Vec<usize>,
     reads_clocks: bool,
     exercised: Vec<String>,
+    /// Each undecided property, with the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    undecided: Vec<(String, String)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reading_clocks: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -88,7 +91,8 @@ impl Frontier {
 
     /// Writes a checkpoint.
     pub fn save(&self, plan: &Plan, world: &WorldOptions, to: &mut dyn Write) -> io::Result<()> {
-        let ExplorationCoverage { coverage, exercised, reading_clocks, .. } = &self.coverage;
+        let ExplorationCoverage { coverage, exercised, undecided, reading_clocks, .. } =
+            &self.coverage;
         let handlers = coverage.handlers.iter().map(|(HandlerKey { role, event }, tested)| {
             let crash_points = tested.cuts.iter().copied().collect();
             ((*role).to_owned(), event.clone(), tested.effects_max, crash_points)
@@ -105,6 +109,10 @@ impl Frontier {
             steps: coverage.steps.iter().copied().collect(),
             reads_clocks: coverage.reads_clocks,
             exercised: exercised.iter().map(|name| (*name).to_owned()).collect(),
+            undecided: undecided
+                .iter()
+                .map(|(name, why)| ((*name).to_owned(), why.clone()))
+                .collect(),
             reading_clocks: reading_clocks.iter().map(|name| (*name).to_owned()).collect(),
             has_omitted_images: self.coverage.has_omitted_images,
             version: Some(plan.version()),
@@ -199,6 +207,9 @@ impl Header {
         let properties = || plan.checks.iter().flat_map(|check| check.properties).map(|it| it.name);
         for name in &self.exercised {
             reached.exercised.insert(properties().find(|known| known == name)?);
+        }
+        for (name, reason) in &self.undecided {
+            reached.undecided.insert(properties().find(|known| known == name)?, reason.clone());
         }
         for name in &self.reading_clocks {
             reached.reading_clocks.insert(properties().find(|known| known == name)?);

@@ -12,13 +12,15 @@ use crate::{
     engine::untimed::Coverage,
     explore::model::{Path, nth_initial},
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The combined coverage of one or more models.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ExplorationCoverage {
     pub(crate) coverage: Coverage,
     pub(crate) exercised: BTreeSet<&'static str>,
+    /// The properties whose verdict is unknown on some path, each with a reason.
+    pub(crate) undecided: BTreeMap<&'static str, String>,
     /// The invariants that have read a clock.
     pub(crate) reading_clocks: BTreeSet<&'static str>,
     pub(crate) has_omitted_images: bool,
@@ -35,6 +37,7 @@ impl ExplorationCoverage {
         self.coverage.steps.extend(other.coverage.steps);
         self.coverage.reads_clocks |= other.coverage.reads_clocks;
         self.exercised.extend(other.exercised);
+        self.undecided.extend(other.undecided);
         self.reading_clocks.extend(other.reading_clocks);
         self.has_omitted_images |= other.has_omitted_images;
         self.error = self.error.or(other.error);
@@ -52,6 +55,7 @@ impl WorldModel {
         let mut total = ExplorationCoverage {
             coverage: cache.untimed.coverage().clone(),
             exercised: cache.monitors.exercised().clone(),
+            undecided: cache.monitors.undecided().clone(),
             reading_clocks: BTreeSet::new(),
             has_omitted_images: cache.untimed.has_omitted_images(),
             error: cache.error,

@@ -56,9 +56,13 @@ fn signals(trace: &[Event]) -> Vec<Signal> {
 /// Runs the Raft safety checker. Returns the explanation if `property` is violated or undecided,
 /// and otherwise the verdict's name.
 fn verdict(property: &str, trace: &[Event]) -> String {
-    match CheckCase::of("RaftSafety").result(property, &signals(trace)).verdict {
+    let case = CheckCase::of("RaftSafety");
+    match case.result(property, &signals(trace)).verdict {
         Verdict::Violated(witness) => witness.sentence,
-        Verdict::Unknown(reason) => reason,
+        Verdict::Unknown(reason) => {
+            assert!(case.is_undecided(&signals(trace)), "{reason}");
+            reason
+        }
         other => other.word().to_owned(),
     }
 }

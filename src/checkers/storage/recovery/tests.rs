@@ -154,6 +154,7 @@ fn a_misplaced_write_is_undecided_until_a_recovery_ends_before_it() {
     for trace in [&beyond_a_gap[..], &overwriting] {
         illegal(PREFIX, trace);
         check.expect_verdict(ACKNOWLEDGED, &to_signals(trace), "unknown");
+        assert!(check.is_undecided(&to_signals(trace)));
         illegal(ACKNOWLEDGED, &[trace, &[boot(P1), recovered(P1, 0)]].concat());
     }
 }
@@ -180,6 +181,31 @@ fn every_write_that_was_read_is_recovered() {
     untested(READ, &observed_then_recovered(&read[..1], 0));
     untested(READ, &observed_then_recovered(&[read[0], respond(2, Some(0))], 0));
     illegal(READ, &[&observed_then_recovered(&read[..1], 0)[..], &read[1..]].concat());
+}
+
+/// Builds a read that returns 7.
+fn read_of_seven(op: u32) -> [SignalKind; 2] {
+    [invoke(op, 1, Operation::Read { key: 5 }), respond(op, Some(7))]
+}
+
+#[test]
+fn a_read_write_that_a_takeover_lost_is_not_confused_with_a_later_equal_one() {
+    let trace = |read_again: &[SignalKind]| {
+        let first = [write(1, 7), logged(P1, 1, 7)];
+        let second = [crash(P1), recovered(P2, 0), write(3, 7), logged(P2, 1, 7)];
+        let loss = [crash(P2), boot(P2), recovered(P2, 0)];
+        [&first[..], &read_of_seven(2), &second, read_again, &loss].concat()
+    };
+    untested(READ, &trace(&[]));
+    illegal(READ, &trace(&read_of_seven(4)));
+}
+
+#[test]
+fn a_misplaced_write_that_was_read_is_undecided_until_a_recovery_ends_before_it() {
+    let beyond_a_gap = [write(1, 7), logged(P1, 2, 7)];
+    let trace = [&beyond_a_gap[..], &read_of_seven(2), &[boot(P1), recovered(P1, 2)]].concat();
+    CheckCase::of("Recovery").expect_verdict(READ, &to_signals(&trace), "unknown");
+    illegal(READ, &[&trace[..], &[boot(P1), recovered(P1, 0)]].concat());
 }
 
 #[test]

@@ -10,7 +10,7 @@
 //!
 //! A state count is meaningless without its bounds, so both are shown, and a truncated search is
 //! always marked as such. Properties that no path exercised are listed apart from those that hold.
-//! If none was exercised, the result is inconclusive.
+//! If none was exercised, or one is unknown on some path, the result is inconclusive.
 //!
 //! This file is long because the text and the JSON share the verdict and its parts.
 
@@ -109,6 +109,13 @@ impl ExplorationView<'_> {
             return Verdict::Inconclusive(unmet(
                 "a crash had too many images to try all, or the checkpoint lacks some; those tried show no violation",
             ));
+        }
+        for PropertyInfo { name, .. } in self.model.judged() {
+            let is_decisive = expected.is_empty() || expected.contains(name);
+            if is_decisive && let Some(reason) = self.model.undecided_reason(name) {
+                let reason = format!("{name} is unknown on some path: {reason}");
+                return Verdict::Inconclusive(unmet(&reason));
+            }
         }
         match expected.iter().find(|property| is_checked(property)) {
             Some(property) => {
@@ -284,6 +291,7 @@ impl ExplorationView<'_> {
             self.model.is_tested(property.name),
         ) {
             _ if self.model.reads_clock(property.name) => "not judged, as it reads a clock:",
+            _ if self.model.undecided_reason(property.name).is_some() => "unknown",
             (false, true) => holds,
             (false, false) => "not exercised:",
             (true, true) => "reached",
@@ -353,6 +361,8 @@ impl ExplorationView<'_> {
             |all: &[PropertyInfo]| all.iter().map(|property| property.name).collect::<Vec<_>>();
         let checked = self.model.judged().iter().copied();
         let unexercised: Vec<_> = checked.filter(|one| !self.model.is_tested(one.name)).collect();
+        let is_unknown = |one: &PropertyInfo| self.model.undecided_reason(one.name).is_some();
+        let unknown: Vec<_> = self.model.judged().iter().copied().filter(is_unknown).collect();
         let budgets = self.options.budgets;
         let mut object = report_json(self.report());
         object["scenario"] = self.plan.name.clone().into();
@@ -375,6 +385,7 @@ impl ExplorationView<'_> {
         });
         object["judged"] = names(self.model.judged()).into();
         object["not_exercised"] = names(&unexercised).into();
+        object["unknown"] = names(&unknown).into();
         object["left_out"] = self.ignored_parts().into();
         object["not_judged"] = names(self.model.not_judged()).into();
         object["steps_passed"] = coverage.steps.iter().map(name).collect::<Vec<_>>().into();
