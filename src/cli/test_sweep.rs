@@ -248,7 +248,11 @@ impl<'a> Sweep<'a> {
         if fingerprint.property == NONDETERMINISM {
             return failure;
         }
-        let run = displayed(CapturedRun::of(plan, Seed(seed), &catch));
+        let (captured, limit) = CapturedRun::with_limit(plan, Seed(seed), &catch);
+        if let Some(reason) = limit {
+            failure.details += &format!("note      its recording stops early: {reason}\n");
+        }
+        let run = displayed(captured);
         match self.shrink_runs_max {
             Some(runs_max) => self.shrink_failure(plan, fingerprint, runs_max, &mut failure),
             None => failure.details += &indented(&failure_summary(&run)),

@@ -15,7 +15,7 @@ use crate::{
         api::protocol::CircuitState,
         faults::FaultAction,
         observe::{inspect::NodeGauges, trace::Recording},
-        sim::runner::Simulation,
+        sim::runner::{Simulation, StopReason},
     },
     report::prelude::*,
 };
@@ -43,12 +43,13 @@ impl GaugeSeries {
         let is_slow =
             |rule: &crate::engine::faults::FaultRule| matches!(rule.what, FaultAction::Slow { .. });
         let takes_time = !plan.setup.service.is_empty() || plan.setup.rules.iter().any(is_slow);
-        let Some(events_max) = run.events_before_panic() else { return Self::default() };
+        let Some(events_max) = run.repeatable_events() else { return Self::default() };
         let mut world = plan.configured.simulation(plan.setup.clone());
         world.reset(run.seed, Recording::HashOnly);
         let mut probes = Self::sample_run(run, world.as_mut(), events_max);
-        let is_same = run.has_panicked() || world.trace().hash() == run.hash;
-        assert!(is_same, "the rerun reproduces the run");
+        if !run.has_panicked() && run.end.outcome == StopReason::Finished {
+            assert_eq!(world.trace().hash(), run.hash, "the rerun reproduces the run");
+        }
         if !takes_time {
             probes.inboxes.clear();
         }

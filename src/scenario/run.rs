@@ -24,7 +24,7 @@ use crate::{
             counters::Counters,
             trace::{TraceEntry, details::RunDetails, finding::Finding},
         },
-        sim::runner::RunSummary,
+        sim::runner::{RunSummary, StopReason},
     },
     scenario::prelude::*,
 };
@@ -139,10 +139,21 @@ impl Run {
         self.judgements.iter().any(|result| result.property == PANIC)
     }
 
-    /// Returns how many events a rerun can handle without repeating the run's panic, or `None` if
-    /// the first boot panicked.
-    pub(crate) fn events_before_panic(&self) -> Option<u64> {
-        if self.has_panicked() { self.counters.events.checked_sub(1) } else { Some(u64::MAX) }
+    /// Returns whether the run has handled events without recording any.
+    pub(crate) fn is_unrecorded(&self) -> bool {
+        self.entries.is_empty() && 0 < self.counters.events
+    }
+
+    /// Returns how many events a rerun can handle without repeating the run's panic or passing the
+    /// limit that stopped it, or `None` if the first boot panicked.
+    pub(crate) fn repeatable_events(&self) -> Option<u64> {
+        if self.has_panicked() {
+            self.counters.events.checked_sub(1)
+        } else if self.end.outcome == StopReason::LimitReached {
+            Some(self.counters.events)
+        } else {
+            Some(u64::MAX)
+        }
     }
 }
 

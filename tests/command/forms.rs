@@ -336,12 +336,15 @@ fn shrink_drops_a_fault_that_only_diverted_the_clients_and_says_so() {
     assert!(json.contains(r#""faults_replaced":true"#), "{json}");
 }
 
+const STRIPE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/presets/stripe.ron");
+/// A run of 5 million events, which fails after the 4 million that a recording holds.
+const LONG_RUN: [&str; 2] = [STRIPE, r#"--set=protocol.sweep_interval="36ms""#];
+
 #[test]
 #[ignore = "slow"]
 fn a_failure_beyond_the_limit_of_a_recording_is_not_taken_for_a_pass() {
     let home = folder("long_run");
-    let stripe = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/presets/stripe.ron");
-    let run = [stripe.to_str().unwrap(), r#"--set=protocol.sweep_interval="36ms""#];
+    let run = LONG_RUN;
     let (_, stdout, _) = call(&home, &["run", run[0], run[1], "--record=long.run"]);
     assert!(stdout.contains("VIOLATED  idempotency.one_charge"), "{stdout}");
 
@@ -356,9 +359,48 @@ fn a_failure_beyond_the_limit_of_a_recording_is_not_taken_for_a_pass() {
     for arguments in [&["replay", run[0], run[1]][..], &["replay", "long.run"]] {
         let (code, stdout, stderr) = call(&home, arguments);
         assert_eq!(code, Some(0), "{stdout}{stderr}");
+        assert!(stdout.contains("violated"), "{stdout}");
     }
     let (code, _, stderr) = call(&home, &["why", "long.run"]);
     assert_eq!(code, Some(3), "{stderr}");
+
+    let (code, stdout, stderr) = call(&home, &["diff", "long.run", STRIPE]);
+    assert_eq!(code, Some(0), "{stderr}");
+    assert!(stdout.contains("verdicts  all 7 are equal"), "{stdout}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_files_of_a_run_that_is_too_long_to_record_are_refused_or_show_its_start() {
+    let home = folder("long_run_files");
+    for flag in ["--report", "--export=facts"] {
+        let (code, stdout, stderr) = call(&home, &["run", LONG_RUN[0], LONG_RUN[1], flag]);
+        assert_eq!(code, Some(2), "{stderr}");
+        assert!(stdout.contains("VIOLATED  idempotency.one_charge"), "{stdout}");
+        assert!(stderr.contains("too long to record: shorten it with --until"), "{stderr}");
+    }
+    assert!(!home.join("reports").exists());
+
+    let arguments = ["report", LONG_RUN[0], LONG_RUN[1], "--output=start.html", "--format=json"];
+    let (code, stdout, stderr) = call(&home, &arguments);
+    assert_eq!(code, Some(0), "{stderr}");
+    assert!(stderr.contains("stopped after 4000000 events"), "{stderr}");
+    assert!(home.join("start.html").exists());
+
+    let page: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    let address = format!("{STRIPE}@1-{}", page["trace_hash"].as_str().unwrap());
+    let (code, stdout, stderr) = call(&home, &["replay", &address, LONG_RUN[1]]);
+    assert_eq!(code, Some(0), "{stdout}{stderr}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_run_that_reaches_both_event_limits_is_not_called_nondeterministic() {
+    let arguments =
+        ["run", STRIPE, r#"--set=protocol.sweep_interval="5ms""#, "--verify-determinism"];
+    let (code, _, stderr) = call(&folder("endless_run"), &arguments);
+    assert_eq!(code, Some(3), "{stderr}");
+    assert!(!stderr.contains("different trace hash"), "{stderr}");
 }
 
 #[test]

@@ -18,6 +18,8 @@ enum Panic {
     Handler,
     Invariant,
     Cluster,
+    /// In a timer, after more events than a recording holds.
+    Late,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -57,6 +59,11 @@ impl Protocol for Broadcast {
     }
 
     fn on_timer(&mut self, _: Decide, ctx: &mut Ctx<'_, Self>) {
+        if ctx.config().panic == Some(Panic::Late) {
+            assert!(ctx.now() < Time::from_millis(900), "planted");
+            ctx.set_timer(Duration::from_nanos(200), Decide);
+            return;
+        }
         self.has_decided = true;
         ctx.broadcast(ctx.peers(), &Decide);
     }
@@ -76,7 +83,7 @@ impl Protocol for Broadcast {
                 match cluster.config().panic.filter(|_| has_decided) {
                     Some(Panic::Invariant) => panic!("planted"),
                     Some(Panic::Cluster) => cluster.node(NodeId(9)).is_some(),
-                    Some(Panic::Handler) | None => true,
+                    Some(Panic::Handler | Panic::Late) | None => true,
                 }
             }),
         ]
@@ -136,4 +143,12 @@ fn a_panic_in_a_handler_names_no_invariant() {
     let printed = failure("handler", "protocol: Broadcast(panic: Handler)", "run");
     assert_contains(&printed, &["Broadcast panicked in `n"]);
     assert!(!printed.contains("fragile"), "{printed}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_panic_beyond_the_limit_of_a_recording_is_reported() {
+    let printed = failure("late", "protocol: Broadcast(panic: Late)", "run --trace");
+    assert_contains(&printed, &["too many to record", "Broadcast panicked", "planted"]);
+    assert!(!printed.contains("bug in splitbrain"), "{printed}");
 }

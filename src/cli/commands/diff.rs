@@ -18,7 +18,7 @@ use crate::{
         support::{
             address::{ResolvedRun, RunArguments},
             divergence,
-            limits::truncation_note,
+            limits::{truncation_note, whole_run},
             overrides::Overrides,
             panics::{blame, catch_panic},
         },
@@ -68,6 +68,8 @@ struct ComparedRun {
     resolved: ResolvedRun,
     run: Run,
     events: Vec<EventSummary>,
+    /// Whether `events` ends before `run` does, because the recording has reached its limit.
+    is_truncated: bool,
 }
 
 pub(crate) fn diff(environment: &Environment<'_>, arguments: &Arguments) -> Code {
@@ -107,7 +109,14 @@ fn run_side(environment: &Environment<'_>, arguments: &RunArguments) -> Result<C
     environment.eprint(&truncation_note(&runner, &run));
     environment.verify_hash(arguments, &resolved, &run)?;
     let events = divergence::describe_for_display(&run);
-    Ok(ComparedRun { resolved, run, events })
+    let whole = whole_run(&resolved.file.plan, &run)?;
+    Ok(ComparedRun { resolved, is_truncated: whole.is_some(), run: whole.unwrap_or(run), events })
+}
+
+fn differs_beyond_recording(a: &ComparedRun, b: &ComparedRun) -> bool {
+    (a.is_truncated || b.is_truncated)
+        && a.run.hash != b.run.hash
+        && divergence::find_divergence(&a.events, &b.events).is_none()
 }
 
 fn format_text(a: &ComparedRun, b: &ComparedRun, context: usize, which: RowFilter) -> String {
@@ -120,6 +129,9 @@ fn format_text(a: &ComparedRun, b: &ComparedRun, context: usize, which: RowFilte
     }
     lines += "\n";
     lines += &divergence::format_divergence(labels, [&a.events, &b.events], context);
+    if differs_beyond_recording(a, b) {
+        lines += "the runs differ later, beyond what a recording holds\n";
+    }
     lines += "\n";
     lines += &table("verdicts", labels, &verdicts(runs), which);
     lines += "\n";
@@ -166,6 +178,7 @@ fn to_json(a: &ComparedRun, b: &ComparedRun, which: RowFilter) -> Value {
         "a": head(a),
         "b": head(b),
         "divergence": divergence,
+        "differs_beyond_recording": differs_beyond_recording(a, b),
         "verdicts": rows(verdicts(runs)),
         "counters": rows(counters(runs)),
     })

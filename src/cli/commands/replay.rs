@@ -98,10 +98,12 @@ pub(crate) fn replay(environment: &Environment<'_>, arguments: &Arguments) -> Co
         }
     };
     environment.eprint(&truncation_note(&runner, &run));
-    let comparison = match resolved.compared_run(&run) {
-        Ok(compared) => compare(&resolved, &compared, &runner, &divergence::describe_events(&run)),
+    let whole = match resolved.whole_run(&run) {
+        Ok(whole) => whole,
         Err(code) => return code,
     };
+    let compared = whole.as_ref().unwrap_or(&run);
+    let comparison = compare(&resolved, compared, &runner, &divergence::describe_events(&run));
     drop(runner);
     let code = if comparison.same { Code::AsExpected } else { Code::Diverged };
     if arguments.interactive {
@@ -117,7 +119,7 @@ pub(crate) fn replay(environment: &Environment<'_>, arguments: &Arguments) -> Co
             Err(error) => return environment.usage_error(&error),
         }
     }
-    print_result(environment, &resolved, &run, &comparison);
+    print_result(environment, &resolved, compared, &comparison);
     code
 }
 
@@ -154,7 +156,7 @@ fn replay_to_panic(
     let name = &plan.name;
     let seed = resolved.seed;
     environment.eprint(&format!("error[SB0502]: {name}@{seed}: {failure}\n"));
-    if code == Code::OurBug || run.events_before_panic().is_none() {
+    if code == Code::OurBug || run.repeatable_events().is_none() {
         return code;
     }
     if arguments.interactive {

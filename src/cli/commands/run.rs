@@ -479,8 +479,20 @@ impl ScenarioRunner<'_> {
         }
     }
 
+    /// Refuses the files that need the events of a run that was too long to record.
+    fn ensure_recorded(&self, run: &Run) -> Result<(), String> {
+        let exports_events = self.arguments.export.iter().any(|it| it.needs_events(run));
+        if run.is_unrecorded() && (exports_events || self.arguments.report.is_some()) {
+            let message = "no file was written, because the run is too long to record: shorten it \
+                           with --until";
+            return Err(message.to_owned());
+        }
+        Ok(())
+    }
+
     /// Writes the requested reports and exports, and returns their paths.
     fn write_reports(&self, run: &Run, met: &ExpectationResult) -> Result<Vec<String>, String> {
+        self.ensure_recorded(run)?;
         let mut files: Vec<(String, String)> = self
             .arguments
             .export

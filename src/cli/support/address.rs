@@ -39,7 +39,6 @@ use crate::{
     },
 };
 use std::{
-    borrow::Cow,
     fmt,
     path::{Path, PathBuf},
     str::FromStr,
@@ -174,11 +173,11 @@ impl ResolvedRun {
             && self.hash.as_ref().is_none_or(|expected| expected.matches(hash))
     }
 
-    /// Returns the run to compare with the address. If a recording ends early, an address can have
-    /// the hash of that part or of the whole run.
-    pub(crate) fn compared_run<'a>(&self, observed: &'a Run) -> Result<Cow<'a, Run>, Code> {
+    /// Returns the whole run if `observed` is a recording that has stopped early, unless the address
+    /// has the hash of that part.
+    pub(crate) fn whole_run(&self, observed: &Run) -> Result<Option<Run>, Code> {
         if self.expects_hash() && self.accepts_hash(observed.hash) {
-            return Ok(Cow::Borrowed(observed));
+            return Ok(None);
         }
         whole_run(&self.file.plan, observed)
     }
@@ -259,7 +258,7 @@ impl Environment<'_> {
         if !resolved.expects_hash() {
             return Ok(());
         }
-        let hash = resolved.compared_run(observed)?.hash;
+        let hash = resolved.whole_run(observed)?.map_or(observed.hash, |whole| whole.hash);
         if resolved.accepts_hash(hash) {
             return Ok(());
         }

@@ -17,7 +17,6 @@ use crate::{
         run::Run,
     },
 };
-use std::borrow::Cow;
 
 /// Returns a note for commands that go on with the recorded part of a run; empty if the run stayed
 /// within the memory limits.
@@ -32,11 +31,11 @@ pub(crate) fn truncation_note(runner: &Runner<'_>, run: &Run) -> String {
     })
 }
 
-/// Returns the run whose hash and verdicts stand for a recorded one. A recording has lower limits, so
-/// one that has stopped early is repeated without recording.
-pub(super) fn whole_run<'a>(plan: &Plan, recorded: &'a Run) -> Result<Cow<'a, Run>, Code> {
+/// Repeats a recording that has stopped early without recording, which has higher limits. Returns
+/// that run if it is longer.
+pub(crate) fn whole_run(plan: &Plan, recorded: &Run) -> Result<Option<Run>, Code> {
     if recorded.end.outcome != StopReason::LimitReached {
-        return Ok(Cow::Borrowed(recorded));
+        return Ok(None);
     }
     let mut runner = plan.runner();
     let whole = match catch_panic(|| runner.run(recorded.seed, Recording::HashOnly)) {
@@ -45,5 +44,5 @@ pub(super) fn whole_run<'a>(plan: &Plan, recorded: &'a Run) -> Result<Cow<'a, Ru
         Err(panic) => with_panic(runner.so_far(recorded.seed), &panic),
     };
     let is_longer = recorded.counters.events < whole.counters.events;
-    Ok(if is_longer { Cow::Owned(whole) } else { Cow::Borrowed(recorded) })
+    Ok(is_longer.then_some(whole))
 }

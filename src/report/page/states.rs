@@ -72,7 +72,7 @@ impl StateHistory {
     ) -> Self {
         let nodes = run.catalog.nodes.len();
         let mut states = Self { nodes: empty_diffs(nodes), ..Self::default() };
-        let Some(events_max) = run.events_before_panic() else { return states };
+        let Some(events_max) = run.repeatable_events() else { return states };
         let mut world = plan.configured.simulation(plan.setup.clone());
         world.reset(run.seed, Recording::HashOnly);
         // All events before the window collapse into one initial step.
@@ -101,9 +101,9 @@ impl StateHistory {
                     states.upto = latest;
                 }
             }
-            let is_at_panic = world.counters().events == events_max;
+            let is_at_end = world.counters().events == events_max;
             let is_full = BYTES_MAX < bytes || FORMATTED_BYTES_MAX < formatted_bytes;
-            if last <= before || is_full || is_at_panic || !world.step() {
+            if last <= before || is_full || is_at_end || !world.step() {
                 return states;
             }
         }

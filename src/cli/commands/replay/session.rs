@@ -447,9 +447,9 @@ pub(super) fn states_at(plan: &Plan, run: &Run, event: EventId) -> String {
     format!("{note}{}", states(run, &stepper))
 }
 
-/// Creates a stepper that stops before the run's panic, if it has one.
+/// Creates a stepper that stops where the run did, or before its panic.
 fn stepper_of(plan: &Plan, run: &Run) -> Stepper {
-    let events_max = run.events_before_panic().expect("a run without a first state is not stepped");
+    let events_max = run.repeatable_events().expect("a run without a first state is not stepped");
     Stepper::with_event_limit(plan, run.seed, events_max)
 }
 

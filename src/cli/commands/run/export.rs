@@ -27,6 +27,12 @@ pub(super) enum ExportFormat {
 }
 
 impl ExportFormat {
+    /// Returns whether the export reads the run's recorded events. A history does so only for a
+    /// protocol's own requests and responses.
+    pub(super) fn needs_events(self, run: &Run) -> bool {
+        self != Self::History || !run.catalog.words.is_empty()
+    }
+
     /// Returns the file name and contents of the export, if that is one text.
     pub(super) fn render(self, run: &Run, plan: &Plan) -> Option<(String, String)> {
         let (name, text) = match self {

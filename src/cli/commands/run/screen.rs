@@ -39,8 +39,8 @@ impl ScenarioRunner<'_> {
         }
         let judged = JudgedRun { run, story: None, expect: &plan.expect, met, account };
         match &self.arguments.follow {
-            Some(key) => self.print_key(judged, key),
-            None => self.print_summary(judged, reports),
+            Some(key) if !run.is_unrecorded() => self.print_key(judged, key),
+            _ => self.print_summary(judged, reports),
         }
         environment.print(&match presets::of(&plan.text) {
             Some(preset) => footer(preset),

@@ -42,7 +42,7 @@ impl ScenarioRunner<'_> {
                 let run = if is_full { run } else { self.with_steps_to_panic(run) };
                 Err(Aborted::Panicked(panic, Box::new(run)))
             }
-            Ok(run) if is_full => Ok(self.rerun_if_truncated(runner, run)),
+            Ok(run) if is_full => self.rerun_if_truncated(runner, run),
             Ok(run) if run.end.outcome == StopReason::LimitReached && is_time_stalled(&run) => {
                 Ok(self.with_last_handler(run))
             }
@@ -105,20 +105,22 @@ impl ScenarioRunner<'_> {
     }
 
     /// If the recording of `run` grew too large, reruns it without one to obtain the verdicts.
-    fn rerun_if_truncated(&self, runner: &mut Runner<'_>, run: Run) -> Run {
-        let Some(limit) = runner.recording_limit() else { return run };
-        match catch_panic(|| runner.run(run.seed, Recording::HashOnly)) {
-            Ok(unrecorded) if unrecorded.end.outcome != StopReason::LimitReached => {
-                let events = unrecorded.counters.events;
-                self.environment.eprint(&format!(
-                    "note: {}@{} has {events} events, too many to record ({limit}), so only \
-                     verdicts are shown; use --until or a shorter `run.for` to see events\n",
-                    run.name, run.seed
-                ));
-                unrecorded
-            }
-            _ => run,
-        }
+    fn rerun_if_truncated(&self, runner: &mut Runner<'_>, run: Run) -> Result<Run, Aborted> {
+        let Some(limit) = runner.recording_limit() else { return Ok(run) };
+        let seed = run.seed;
+        let result = match catch_panic(|| runner.run(seed, Recording::HashOnly)) {
+            Ok(unrecorded) if unrecorded.counters.events <= run.counters.events => return Ok(run),
+            Ok(unrecorded) => Ok(unrecorded),
+            Err(panic) if panic == CANCELLED_MESSAGE => return Err(Aborted::Interrupted),
+            Err(panic) => Err(Aborted::Panicked(panic, Box::new(runner.so_far(seed)))),
+        };
+        let events = runner.simulation().counters().events;
+        self.environment.eprint(&format!(
+            "note: {}@{seed} has {events} events, too many to record ({limit}), so only verdicts \
+             are shown; use --until or a shorter `run.for` to see events\n",
+            run.name
+        ));
+        result
     }
 }
 

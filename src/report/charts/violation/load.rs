@@ -58,7 +58,7 @@ pub(super) fn scene(evidence: &Evidence<'_>, plan: &Plan) -> Option<Scene> {
 /// Plots the longest queues up to `end`.
 fn queues(run: &Run, plan: &Plan, end: Time) -> Option<Plot> {
     let catalog = &run.catalog;
-    let events_max = run.events_before_panic()?;
+    let events_max = run.repeatable_events()?;
     let mut world = plan.configured.simulation(plan.setup.clone());
     world.reset(run.seed, Recording::HashOnly);
     let mut plot = Plot::new("queue length (requests)");
