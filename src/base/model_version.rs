@@ -233,6 +233,8 @@ corrections! {
 
         // The built-in SQL engine
 
+        /// A shared lock queues behind a waiter while its row still records a lock that has ended.
+        EndedLockStillQueues,
         /// A constant with times fails when its write is planned, unless the session's settings affect it.
         TimesFolded,
         /// An insert of several rows evaluates a row's values before the defaults of its other columns.

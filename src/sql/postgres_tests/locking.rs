@@ -15,7 +15,7 @@ pub(super) const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 36] = [
+const CASES: [(&str, Isolation, &str); 40] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -34,6 +34,39 @@ const CASES: [(&str, Isolation, &str); 36] = [
         1 ROLLBACK TO SAVEPOINT one => 0: 1; 1: 0
         1 ROLLBACK
         0 COMMIT => 0: 0; 2: 1"),
+    ("a new child overtakes a waiting deletion of its parent", ReadCommitted, "
+        0 INSERT INTO b VALUES (2, 2)
+        1 DELETE FROM a WHERE id = 2 => 1: waits
+        2 INSERT INTO b VALUES (3, 2)
+        2 COMMIT
+        0 COMMIT => 0: 0; 1: 1"),
+    ("a new child queues behind a waiting deletion after an undone deletion", ReadCommitted, "
+        0 INSERT INTO b VALUES (2, 2)
+        1 DELETE FROM a WHERE id = 2 => 1: waits
+        0 SAVEPOINT one
+        0 DELETE FROM a WHERE id = 2
+        0 ROLLBACK TO SAVEPOINT one
+        2 INSERT INTO b VALUES (3, 2) => 2: waits
+        0 COMMIT => 0: 0; 1: 1
+        1 ROLLBACK => 1: 0; 2: 1"),
+    ("FOR SHARE queues behind a waiting deletion after an undone update", ReadCommitted, "
+        0 INSERT INTO b VALUES (2, 2)
+        1 DELETE FROM a WHERE id = 2 => 1: waits
+        2 UPDATE a SET n = 21 WHERE id = 2
+        2 ROLLBACK
+        2 SELECT n FROM a WHERE id = 2 FOR SHARE SKIP LOCKED => 2: 0
+        2 SELECT n FROM a WHERE id = 2 FOR SHARE => 2: waits
+        0 COMMIT => 0: 0; 1: 1
+        1 ROLLBACK => 1: 0; 2: 1 n (20)"),
+    ("a new lock clears the record of one that has ended", ReadCommitted, "
+        0 INSERT INTO b VALUES (2, 2)
+        1 DELETE FROM a WHERE id = 2 => 1: waits
+        2 UPDATE a SET n = 21 WHERE id = 2
+        2 ROLLBACK
+        0 SELECT n FROM a WHERE id = 2 FOR SHARE => 0: 1 n (20)
+        2 SELECT n FROM a WHERE id = 2 FOR SHARE => 2: 1 n (20)
+        2 COMMIT
+        0 COMMIT => 0: 0; 1: 1"),
     ("a new child fails once its parent's deletion commits", ReadCommitted, "
         0 DELETE FROM a WHERE id = 2
         1 INSERT INTO b VALUES (2, 2) => 1: waits

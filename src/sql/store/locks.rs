@@ -28,6 +28,16 @@ pub(super) struct Grant {
     is_write: bool,
     /// The lock is on the version that this snapshot shows, and on all later ones.
     snapshot: Option<u64>,
+    header: Header,
+}
+
+/// What a row version records of its locks. PostgreSQL rewrites it for a new grant, but not when a
+/// grant ends.
+#[derive(Clone, Copy, Debug)]
+struct Header {
+    strongest: LockMode,
+    /// The commit of the row version.
+    version: Option<u64>,
 }
 
 impl Store {
@@ -141,7 +151,14 @@ impl Store {
         }
         let wanted = Wanted { target, mode: Some(mode) };
         match (self.rival(id, target, mode), when_locked) {
-            (None, _) => {}
+            (None, WhenLocked::WaitUnqueued) => {}
+            (None, _) => match self.waiter_in_the_way(id, target, mode) {
+                None => {}
+                Some(txn) if when_locked == WhenLocked::Wait => {
+                    return Err(self.must_wait(id, Blocker { txn, xid: None }, wanted));
+                }
+                Some(_) => return self.give_up(id, target, when_locked),
+            },
             (Some(holder), WhenLocked::Wait) => {
                 if !is_write && self.is_held_only_by_writer(target) {
                     self.txn_mut(id).replay.awaited_update = Some(target);
@@ -165,13 +182,30 @@ impl Store {
         let is_advisory = matches!(target, Target::Advisory(..));
         let xid = (!is_advisory).then(|| self.xid(id));
         let snapshot = self.txn(id).statement_snapshot();
+        let version = self.last_commit(target);
         let grants = self.locks.entry(target).or_default();
+        let strongest = grants.iter().map(|grant| grant.mode).fold(mode, LockMode::max);
+        let header = Header { strongest, version };
+        grants.iter_mut().for_each(|grant| grant.header = header);
         let earlier = grants.iter().rposition(|grant| grant.holder.txn == id);
         let position = earlier.map_or(grants.len(), |position| position + 1);
         let holder = Blocker { txn: id, xid };
-        grants.insert(position, Grant { holder, mode, is_write, snapshot });
+        grants.insert(position, Grant { holder, mode, is_write, snapshot, header });
         self.txn_mut(id).locks.push((target, earlier.is_some()));
         Ok(true)
+    }
+
+    /// A shared request that no holder conflicts with normally overtakes the row's queue. It does not
+    /// if the row's header still shows a conflicting lock that has ended.
+    fn waiter_in_the_way(&self, id: TxnId, target: Target, mode: LockMode) -> Option<TxnId> {
+        let header = self.locks.get(&target)?.first()?.header;
+        let joins_queue = mode <= LockMode::Share
+            && header.strongest.conflicts_with(mode)
+            && self.version.has(Correction::EndedLockStillQueues)
+            && self.held(id, target).is_none()
+            && header.version == self.last_commit(target);
+        let wanted = Wanted { target, mode: Some(mode) };
+        joins_queue.then(|| self.waits.first_in_queue(id, wanted, header.version))?
     }
 
     fn is_held_only_by_writer(&self, target: Target) -> bool {

@@ -222,6 +222,20 @@ impl Waits {
         })
     }
 
+    /// The first conflicting waiter for a row version that is ahead of a request, which need not have
+    /// queued yet.
+    pub(super) fn first_in_queue(
+        &self,
+        id: TxnId,
+        wanted: Wanted,
+        version: Option<u64>,
+    ) -> Option<TxnId> {
+        let own = self.places.get(&id).filter(|own| own.wanted == wanted);
+        let ticket = own.map_or(u64::MAX, |own| own.ticket);
+        let is_other = |rival, place: &Place| rival != id && place.version == version;
+        self.first_rival(&Place { wanted, ticket, version }, is_other)
+    }
+
     /// The transaction for which this one waits.
     pub(in crate::sql) fn blocker(&self, id: TxnId) -> Option<TxnId> {
         let first = || self.waits.get(&self.queues[&self.places.get(&id)?.wanted].front[0]);
