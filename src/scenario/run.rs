@@ -139,6 +139,13 @@ impl Run {
         self.judgements.iter().any(|result| result.property == PANIC)
     }
 
+    pub(crate) fn panic_message(&self) -> Option<&str> {
+        match &self.judgements.iter().find(|result| result.property == PANIC)?.verdict {
+            Verdict::Violated(witness) => Some(&witness.sentence),
+            _ => None,
+        }
+    }
+
     /// Returns whether the run has handled events without recording any.
     pub(crate) fn is_unrecorded(&self) -> bool {
         self.entries.is_empty() && 0 < self.counters.events

@@ -151,4 +151,7 @@ fn a_panic_beyond_the_limit_of_a_recording_is_reported() {
     let printed = failure("late", "protocol: Broadcast(panic: Late)", "run --trace");
     assert_contains(&printed, &["too many to record", "Broadcast panicked", "planted"]);
     assert!(!printed.contains("bug in splitbrain"), "{printed}");
+
+    let printed = failure("late", "protocol: Broadcast(panic: Late)", "replay");
+    assert_contains(&printed, &["SB0502", "Broadcast panicked", "planted"]);
 }

@@ -102,6 +102,10 @@ pub(crate) fn replay(environment: &Environment<'_>, arguments: &Arguments) -> Co
         Ok(whole) => whole,
         Err(code) => return code,
     };
+    if let Some(panic) = whole.as_ref().and_then(Run::panic_message) {
+        drop(runner);
+        return replay_to_panic(environment, arguments, resolved, run, panic);
+    }
     let compared = whole.as_ref().unwrap_or(&run);
     let comparison = compare(&resolved, compared, &runner, &divergence::describe_events(&run));
     drop(runner);
