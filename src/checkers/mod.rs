@@ -177,6 +177,11 @@ pub trait Checker: Send {
     #[doc(alias = "hash")]
     fn fold(&self, _: &mut StableHasher) {}
 
+    /// Hashes the state that `fold` omits because it follows from the nodes' own states. It keeps
+    /// checkers apart, but adds no states to a search.
+    #[doc(hidden)]
+    fn fold_implied(&self, _: &mut StableHasher) {}
+
     /// Returns the untimed safety properties (see `explorable`) that would be violated if the run
     /// ended here.
     #[doc(alias = "violated")]

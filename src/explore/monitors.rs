@@ -12,6 +12,7 @@
 //! A checker need not hash client progress, which is already in the world's key, so a completed
 //! read may hash like one not yet invoked. Equal checker states therefore share a monitor only if
 //! client progress is equal too. Otherwise the checker would see an operation twice and ignore it.
+//! The same holds for the state that follows from the nodes' states (`Checker::fold_implied`).
 //!
 //! Whether a property was exercised or is undecided is evaluated on every new transition rather than
 //! per monitor, because that need not be part of the key.
@@ -86,6 +87,7 @@ struct Monitor {
 /// All combinations of checker states discovered so far.
 pub(super) struct Monitors {
     all: Vec<Monitor>,
+    /// By the key, and by the hash of the client progress and the implied state.
     ids: BTreeMap<(u128, u64), u32>,
     /// The properties that were exercised on some path.
     exercised: BTreeSet<&'static str>,
@@ -170,7 +172,11 @@ impl Monitors {
 
     fn intern(&mut self, mut checkers: Vec<Box<dyn Checker>>, client_progress: u64) -> MonitorId {
         let key = checker_states_key(&checkers);
-        if let Some(&known) = self.ids.get(&(key, client_progress)) {
+        let mut context = StableHasher::NEW;
+        context.word(client_progress);
+        checkers.iter().for_each(|checker| checker.fold_implied(&mut context));
+        let identity = (key, context.end() as u64);
+        if let Some(&known) = self.ids.get(&identity) {
             return MonitorId(known);
         }
         let id = MonitorId(self.all.len() as u32);
@@ -182,7 +188,7 @@ impl Monitors {
             violated,
             next: Table::new(),
         });
-        self.ids.insert((key, client_progress), id.0);
+        self.ids.insert(identity, id.0);
         id
     }
 

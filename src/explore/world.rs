@@ -423,7 +423,7 @@ impl WorldModel {
     }
 
     /// Returns why the property's verdict is unknown on some path explored so far, if it is.
-    pub(crate) fn undecided_reason(&self, property: &str) -> Option<String> {
+    pub fn undecided_reason(&self, property: &str) -> Option<String> {
         self.exploration_coverage().undecided.remove(property)
     }
 
@@ -435,6 +435,12 @@ impl WorldModel {
     /// Returns whether a crash had too many images to try all, so that no search is exhaustive.
     pub(crate) fn has_omitted_images(&self) -> bool {
         self.exploration_coverage().has_omitted_images
+    }
+
+    /// Returns whether an exhausted search without violations is a pass.
+    pub(crate) fn is_conclusive(&self) -> bool {
+        let coverage = self.exploration_coverage();
+        !coverage.has_omitted_images && coverage.undecided.is_empty()
     }
 
     pub(crate) fn is_reduced(&self) -> bool {

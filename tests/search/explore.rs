@@ -50,5 +50,8 @@ fn explore(plan: &Plan, options: WorldOptions) -> (WorldModel, ExploreResult) {
     let explored =
         breadth_first(&model, &SearchOptions::default(), &mut |_| ControlFlow::Continue(()));
     assert_eq!(model.refused(), None);
+    for property in model.judged() {
+        assert_eq!(model.undecided_reason(property.name), None);
+    }
     (model, explored)
 }

@@ -418,7 +418,6 @@ impl Checker for RaftSafety {
     }
 
     fn fold(&self, hasher: &mut StableHasher) {
-        // `positions` is left out: each node's own state includes its applied index.
         let State { entries, elections, leaders, commits, applied, violations, .. } = &self.state;
         entries.fold(hasher);
         hasher.words(
@@ -437,6 +436,16 @@ impl Checker for RaftSafety {
             hasher.words([*command, entry.index, entry.term]);
         }
         hasher.words(violations.each_ref().map(|violation| u64::from(violation.is_some())));
+        if self.reader.malformed().is_some() {
+            hasher.word(u64::MAX);
+        }
+    }
+
+    /// Each node's own state includes its applied index.
+    fn fold_implied(&self, hasher: &mut StableHasher) {
+        for (node, (index, _)) in &self.state.positions {
+            hasher.words([node.0.into(), *index]);
+        }
     }
 
     fn broken(&mut self) -> Vec<&'static str> {

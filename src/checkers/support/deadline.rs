@@ -192,6 +192,10 @@ impl Checker for WithDeadlines {
         self.checker.fold(fold);
     }
 
+    fn fold_implied(&self, hasher: &mut StableHasher) {
+        self.checker.fold_implied(hasher);
+    }
+
     fn broken(&mut self) -> Vec<&'static str> {
         self.checker.broken()
     }

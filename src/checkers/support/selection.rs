@@ -206,6 +206,10 @@ impl Checker for Restricted {
         self.checker.fold(hasher);
     }
 
+    fn fold_implied(&self, hasher: &mut StableHasher) {
+        self.checker.fold_implied(hasher);
+    }
+
     fn broken(&mut self) -> Vec<&'static str> {
         let mut broken = self.checker.broken();
         broken.retain(|name| self.explorable.contains(name));

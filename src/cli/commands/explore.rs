@@ -375,13 +375,17 @@ fn deepen(
     });
     loop {
         let searched = resumable::explore_scenario(environment, &current, plan);
-        let report = searched.as_ref().ok().map(|result| &result.explored.report);
-        let passed = report.filter(|report| report.is_exhausted());
-        let (Some(report), Some(next)) = (passed, current.round().next(last)) else {
+        let exhausted = searched.as_ref().ok().filter(|it| it.explored.report.is_exhausted());
+        let (Some(result), Some(next)) = (exhausted, current.round().next(last)) else {
             return (current, searched);
         };
         if environment.format == Format::Human {
-            environment.print(&output::round_line(&current.round().describe(last), report));
+            let budgets = current.round().describe(last);
+            environment.print(&output::round_line(
+                &budgets,
+                &result.model,
+                &result.explored.report,
+            ));
         }
         current = current.in_round(next);
     }

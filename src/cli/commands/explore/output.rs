@@ -435,10 +435,11 @@ fn format_end(report: &SearchReport, memory_limit_hit: Option<u64>, is_reduced: 
 }
 
 /// Describes a round of `--deepen` that has found no violation.
-pub(super) fn round_line(budgets: &str, report: &SearchReport) -> String {
+pub(super) fn round_line(budgets: &str, model: &WorldModel, report: &SearchReport) -> String {
     let states = with_separators(report.distinct.into());
     let noun = if report.distinct == 1 { "state" } else { "states" };
-    format!("passed     {budgets}: {states} {noun}\n")
+    let label = if model.is_conclusive() { "passed" } else { "unknown" };
+    format!("{label:<10} {budgets}: {states} {noun}\n")
 }
 
 fn format_counts(report: &SearchReport) -> String {
