@@ -233,12 +233,11 @@ fn an_election_and_a_write_are_safe_in_every_interleaving() {
 #[ignore = "slow"]
 fn a_follower_that_applies_a_known_entry_is_not_taken_to_skip_it() {
     let arguments = "explore scenarios/raft/small_election.ron --network multiset --firings 3 \
-                     --set protocol.nodes=2 --max-states 500000";
+                     --set protocol.nodes=2";
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.args(arguments.split(' ')).output().unwrap();
     let screen = String::from_utf8(output.stdout).unwrap();
-    assert!(screen.contains("stopped by --max-states"), "{screen}");
-    assert!(!screen.contains("violated"), "{screen}");
+    assert!(output.status.success() && screen.contains("exhausted"), "{screen}");
 }
 
 #[test]
