@@ -226,6 +226,17 @@ fn explore_does_not_pass_a_rule_that_is_unknown_on_some_path() {
     let unknown = folder.expect(3, &format!("{explore} --operations 2"));
     assert!(unknown.contains("unknown    rules.odd"), "{unknown}");
     assert!(unknown.contains("22012"), "{unknown}");
+
+    folder.expect(3, &format!("{explore} --operations 2 --checkpoint saved --max-states 300"));
+    let saved = fs::read(folder.0.join("saved")).unwrap();
+    assert!(String::from_utf8_lossy(&saved).contains("22012"));
+    let resumed = folder.expect(3, &format!("{explore} --operations 2 --checkpoint saved"));
+    assert!(resumed.contains("unknown    rules.odd"), "{resumed}");
+
+    let deepen = "explore small_outbox --set checks=[] --rules ci.ron --deepen --max-states 5000";
+    let rounds = folder.expect(3, deepen);
+    assert!(rounds.contains("passed     1 operation,"), "{rounds}");
+    assert!(rounds.contains("unknown    2 operations,"), "{rounds}");
 }
 
 #[test]
