@@ -323,7 +323,7 @@ pub(crate) fn verify_lost_by_recovery(
     ensure(is_before || observed < recovered, "it came after the recovery")?;
     ensure(is_before || !has_own_entry(signals, recovered, id), "the node's own log may have it")?;
     ensure(!is_other_entry(signals, recovered, observed, id), "an earlier entry was observed")?;
-    ensure(is_known, "nobody had written it")?;
+    ensure(is_known, "the response precedes the write")?;
     ensure(is_before || !lost_before, "it was lost before")?;
     ensure(!is_before || is_in_log(recovered), "it was lost before")?;
     ensure(is_before || !logged_by_deposed, "it was lost where it was logged")?;
