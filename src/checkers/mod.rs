@@ -36,6 +36,7 @@ mod transactions;
 pub mod history;
 
 use messaging::idempotency::CLIENT_VISIBLE_PROPERTIES;
+pub(crate) use replication::raft_safety::STATE_MACHINE_SAFETY;
 pub(crate) use services::serial;
 pub(crate) use support::selection;
 
@@ -177,10 +178,10 @@ pub trait Checker: Send {
     #[doc(alias = "hash")]
     fn fold(&self, _: &mut StableHasher) {}
 
-    /// Hashes the state that `fold` omits because it follows from the nodes' own states. It keeps
-    /// checkers apart, but adds no states to a search.
+    /// Hashes state that `fold` omits, because the keys of released checkpoints lack it. Only a
+    /// node's own events may read or change that node's part.
     #[doc(hidden)]
-    fn fold_implied(&self, _: &mut StableHasher) {}
+    fn fold_per_node(&self, _: &mut StableHasher) {}
 
     /// Returns the untimed safety properties (see `explorable`) that would be violated if the run
     /// ended here.
@@ -189,10 +190,11 @@ pub trait Checker: Send {
         Vec::new()
     }
 
-    /// Returns whether the events so far make the verdict of an untimed safety property unknown, in a
-    /// way that later events cannot repair. The model checker then asks `finish` for the reason.
-    fn is_undecided(&self) -> bool {
-        false
+    /// Returns whether the model checker must ask `finish` for unknown verdicts after the events so
+    /// far. One such verdict makes the search inconclusive. Return `false` only if no verdict is
+    /// unknown now, or if later events always settle it.
+    fn may_be_undecided(&self) -> bool {
+        true
     }
 }
 

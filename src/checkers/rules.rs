@@ -293,7 +293,7 @@ impl Checker for Rules {
         self.monitor.violated_safety_rules()
     }
 
-    fn is_undecided(&self) -> bool {
+    fn may_be_undecided(&self) -> bool {
         self.monitor.has_undecided_safety_rule()
     }
 }

@@ -140,6 +140,10 @@ impl Frontier {
         self.mode.is_reduced
     }
 
+    pub(crate) fn mode(&self) -> ModelMode {
+        self.mode
+    }
+
     /// Whether the search has ended.
     pub fn is_over(&self) -> bool {
         self.end.is_some()

@@ -12,13 +12,13 @@
 //! A checker need not hash client progress, which is already in the world's key, so a completed
 //! read may hash like one not yet invoked. Equal checker states therefore share a monitor only if
 //! client progress is equal too. Otherwise the checker would see an operation twice and ignore it.
-//! The same holds for the state that follows from the nodes' states (`Checker::fold_implied`).
 //!
 //! Whether a property was exercised or is undecided is evaluated on every new transition rather than
 //! per monitor, because that need not be part of the key.
 //!
 //! Limits: only safety properties, which a prefix of a run can violate.
 
+use super::world::ModelMode;
 use crate::{
     base::{
         digest::{StableHasher, digest},
@@ -75,8 +75,33 @@ impl SignalSource {
     }
 }
 
+/// Digests of a combination of checker states.
+#[derive(Clone, Copy)]
+pub(super) struct CheckerKeys {
+    pub(super) whole: u128,
+    /// Without the state of [`Checker::fold_per_node`]. Equal to `whole` if no checker has any.
+    pub(super) shared: u128,
+}
+
+impl CheckerKeys {
+    /// Hashes the states of the checkers that support exploration.
+    pub(super) fn of(checkers: &[Box<dyn Checker>]) -> Self {
+        let explorable = || checkers.iter().filter(|checker| !checker.explorable().is_empty());
+        let mut hasher = StableHasher::NEW;
+        for checker in explorable() {
+            hasher.word(u64::MAX);
+            checker.fold(&mut hasher);
+        }
+        let shared = hasher.end();
+        for checker in explorable() {
+            checker.fold_per_node(&mut hasher);
+        }
+        Self { whole: hasher.end(), shared }
+    }
+}
+
 struct Monitor {
-    key: u128,
+    keys: CheckerKeys,
     /// The sum of the hashes of all client steps so far.
     client_hash: u64,
     checkers: Vec<Box<dyn Checker>>,
@@ -87,22 +112,24 @@ struct Monitor {
 /// All combinations of checker states discovered so far.
 pub(super) struct Monitors {
     all: Vec<Monitor>,
-    /// By the key, and by the hash of the client progress and the implied state.
+    /// By the whole key, and by the hash of the client progress.
     ids: BTreeMap<(u128, u64), u32>,
     /// The properties that were exercised on some path.
     exercised: BTreeSet<&'static str>,
     /// The properties whose verdict is unknown on some path, with the first reason.
     undecided: BTreeMap<&'static str, String>,
+    omits_per_node_state: bool,
 }
 
 impl Monitors {
     /// Keeps the checkers that support model checking. Id 0 is their initial state.
-    pub(super) fn new(checkers: Vec<Box<dyn Checker>>) -> Self {
+    pub(super) fn new(checkers: Vec<Box<dyn Checker>>, mode: ModelMode) -> Self {
         let mut monitors = Self {
             all: Vec::new(),
             ids: BTreeMap::new(),
             exercised: BTreeSet::new(),
             undecided: BTreeMap::new(),
+            omits_per_node_state: mode.omits_per_node_state,
         };
         let explorable = checkers.into_iter().filter(|checker| checker.fork().is_some());
         monitors.intern(explorable.collect(), 0);
@@ -133,56 +160,44 @@ impl Monitors {
             }
         }
         for checker in &checkers {
-            self.record_exercised(checker.as_ref());
-            self.record_undecided(checker.as_ref());
+            self.record_results(checker.as_ref());
         }
         let next = self.intern(checkers, client_progress);
         self.all[current.0 as usize].next.insert(source, next);
         next
     }
 
-    /// Records the properties that are exercised by a path that ends here.
-    fn record_exercised(&mut self, checker: &dyn Checker) {
+    /// Records the properties that are exercised, or unknown, on a path that ends here.
+    fn record_results(&mut self, checker: &dyn Checker) {
         let explorable = checker.explorable();
-        if explorable.iter().all(|property| self.exercised.contains(property)) {
+        let are_exercised = explorable.iter().all(|property| self.exercised.contains(property));
+        let may_be_undecided = checker.may_be_undecided();
+        if are_exercised && !may_be_undecided {
             return;
         }
-        for judgement in results_so_far(checker) {
-            let is_violated = matches!(judgement.verdict, Verdict::Violated(_));
-            let is_exercised = judgement.exercised > 0 || is_violated;
-            if is_exercised && explorable.contains(&judgement.property) {
-                self.exercised.insert(judgement.property);
+        for CheckResult { property, verdict, exercised, .. } in results_so_far(checker) {
+            if !explorable.contains(&property) {
+                continue;
             }
-        }
-    }
-
-    /// Records the properties whose verdict is unknown for a path that ends here.
-    fn record_undecided(&mut self, checker: &dyn Checker) {
-        if !checker.is_undecided() {
-            return;
-        }
-        for CheckResult { property, verdict, .. } in results_so_far(checker) {
-            if let Verdict::Unknown(reason) = verdict
-                && checker.explorable().contains(&property)
-            {
+            if exercised > 0 || matches!(verdict, Verdict::Violated(_)) {
+                self.exercised.insert(property);
+            }
+            if may_be_undecided && let Verdict::Unknown(reason) = verdict {
                 self.undecided.entry(property).or_insert(reason);
             }
         }
     }
 
     fn intern(&mut self, mut checkers: Vec<Box<dyn Checker>>, client_progress: u64) -> MonitorId {
-        let key = checker_states_key(&checkers);
-        let mut context = StableHasher::NEW;
-        context.word(client_progress);
-        checkers.iter().for_each(|checker| checker.fold_implied(&mut context));
-        let identity = (key, context.end() as u64);
+        let keys = CheckerKeys::of(&checkers);
+        let identity = (keys.whole, client_progress);
         if let Some(&known) = self.ids.get(&identity) {
             return MonitorId(known);
         }
         let id = MonitorId(self.all.len() as u32);
         let violated = checkers.iter_mut().flat_map(|checker| checker.broken()).collect();
         self.all.push(Monitor {
-            key,
+            keys,
             client_hash: client_progress,
             checkers,
             violated,
@@ -196,9 +211,15 @@ impl Monitors {
         !self.all[0].checkers.is_empty()
     }
 
-    /// Returns the digest of the checker states.
+    /// Returns the digest of the checker states that is part of a world's key.
     pub(super) fn key(&self, id: MonitorId) -> u128 {
-        self.all[id.0 as usize].key
+        let keys = self.all[id.0 as usize].keys;
+        if self.omits_per_node_state { keys.shared } else { keys.whole }
+    }
+
+    /// Returns the digest of the checker states that the steps of several nodes can depend on.
+    pub(super) fn shared_key(&self, id: MonitorId) -> u128 {
+        self.all[id.0 as usize].keys.shared
     }
 
     /// Returns the properties violated so far, in scenario order.
@@ -237,16 +258,6 @@ fn results_so_far(checker: &dyn Checker) -> Vec<CheckResult> {
     fork(checker).finish(&EndOfRun { end: &PATH_END, waiting: &[], history: &[] })
 }
 
-/// Hashes the states of the checkers that support exploration.
-pub(super) fn checker_states_key(checkers: &[Box<dyn Checker>]) -> u128 {
-    let mut fold = StableHasher::NEW;
-    for checker in checkers.iter().filter(|checker| !checker.explorable().is_empty()) {
-        fold.word(u64::MAX);
-        checker.fold(&mut fold);
-    }
-    fold.end()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -260,7 +271,7 @@ mod tests {
     fn read_completed_on_one_path_is_still_checked_on_another() {
         let text = EditedText::new(SCENARIOS.get("quorum/small_register.ron").unwrap());
         let plan = load(&Registry::built_in(), "small", &text).expect("the scenario is valid");
-        let mut monitors = Monitors::new(plan.checkers());
+        let mut monitors = Monitors::new(plan.checkers(), ModelMode::default());
         let write = OpId(1);
         let read = OpId(2);
         let invoke = |op, what| {

@@ -284,10 +284,13 @@ pub(crate) struct ModelMode {
     pub(crate) is_reduced: bool,
     /// Whether the fields that `Serialize` skips also tell the states of a node apart.
     pub(crate) compares_skipped_fields: bool,
+    /// Whether keys lack the state of `Checker::fold_per_node`, as those of a released checkpoint do.
+    pub(crate) omits_per_node_state: bool,
 }
 
 impl ModelMode {
-    pub(crate) const REDUCED: Self = Self { is_reduced: true, compares_skipped_fields: false };
+    pub(crate) const REDUCED: Self =
+        Self { is_reduced: true, compares_skipped_fields: false, omits_per_node_state: false };
 }
 
 /// A [`Model`] that runs the real protocol code of a scenario.
@@ -304,8 +307,7 @@ pub struct WorldModel {
     /// The properties that the exploration checks.
     judged: Vec<PropertyInfo>,
     not_judged: Vec<PropertyInfo>,
-    is_reduced: bool,
-    compares_skipped_fields: bool,
+    mode: ModelMode,
     /// Whether the search is reduced, and no checker sees the clients' steps.
     ignores_clients: bool,
     /// Whether a node's message to itself precedes every other step; see [`Self::complete`].
@@ -340,7 +342,7 @@ impl WorldModel {
     }
 
     pub(crate) fn build(plan: &Plan, options: WorldOptions, mode: ModelMode) -> Self {
-        let ModelMode { is_reduced, compares_skipped_fields } = mode;
+        let ModelMode { is_reduced, compares_skipped_fields, .. } = mode;
         let catalog = plan.catalog.clone();
         let asked = first_operations(&plan.setup, &catalog, options.seed, options.operations);
         let operations = asked.iter().map(|asked| asked.entry).collect();
@@ -366,7 +368,7 @@ impl WorldModel {
         let properties = plan.checks.iter().flat_map(|check| check.properties);
         let (checked, unchecked) =
             properties.copied().partition(|property| explorable.contains(&property.name));
-        let monitors = Monitors::new(checkers);
+        let monitors = Monitors::new(checkers, mode);
         let ignores_clients = is_reduced && !monitors.has_checkers();
         let compounds = Compounds::new(invariants.as_ref().is_some_and(|it| it.has_memory));
         let is_awaited = asked.iter().any(|operation| operation.waits_for.is_some());
@@ -397,8 +399,7 @@ impl WorldModel {
             expected,
             judged: checked,
             not_judged: unchecked,
-            is_reduced,
-            compares_skipped_fields,
+            mode,
             ignores_clients,
             delivers_local_first: Cell::new(false),
             latest_input: Cell::new(None),
@@ -444,12 +445,11 @@ impl WorldModel {
     }
 
     pub(crate) fn is_reduced(&self) -> bool {
-        self.is_reduced
+        self.mode.is_reduced
     }
 
     pub(super) fn mode(&self) -> ModelMode {
-        let &Self { is_reduced, compares_skipped_fields, .. } = self;
-        ModelMode { is_reduced, compares_skipped_fields }
+        self.mode
     }
 
     /// Returns whether a client must receive the responses to an operation, or anything sees them.

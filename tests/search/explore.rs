@@ -8,6 +8,7 @@ mod command;
 mod differential;
 mod frontier;
 mod generated;
+mod hidden;
 mod known_answers;
 mod reductions;
 mod shipped;

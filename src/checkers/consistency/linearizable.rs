@@ -145,7 +145,7 @@ impl Checker for Linearizable {
         is_illegal.then_some(history::LINEARIZABLE).into_iter().collect()
     }
 
-    fn is_undecided(&self) -> bool {
+    fn may_be_undecided(&self) -> bool {
         self.has_unsupported_operation()
     }
 }
@@ -303,8 +303,8 @@ mod tests {
         legal(LINEARIZABLE, &trace);
         let case = CheckCase { settings: "(model: Register)", ..CheckCase::of("Linearizable") };
         case.expect_verdict(LINEARIZABLE, &to_signals(&trace), "unknown");
-        assert!(case.is_undecided(&to_signals(&trace)));
-        assert!(!case.is_undecided(&to_signals(&read(2, 1, 0))));
+        assert!(case.may_be_undecided(&to_signals(&trace)));
+        assert!(!case.may_be_undecided(&to_signals(&read(2, 1, 0))));
         let case = CheckCase { settings: "(initial: 3)", ..CheckCase::of("Linearizable") };
         case.expect_verdict(LINEARIZABLE, &to_signals(&trace), "violated");
     }

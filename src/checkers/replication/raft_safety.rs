@@ -45,12 +45,13 @@ enum Property {
     StateMachineSafety,
 }
 
+pub(crate) const STATE_MACHINE_SAFETY: &str = "raft.state_machine_safety";
 const NAMES: [&str; 5] = [
     "raft.election_safety",
     "raft.leader_append_only",
     "raft.log_matching",
     "raft.leader_completeness",
-    "raft.state_machine_safety",
+    STATE_MACHINE_SAFETY,
 ];
 
 const fn info(
@@ -441,8 +442,7 @@ impl Checker for RaftSafety {
         }
     }
 
-    /// Each node's own state includes its applied index.
-    fn fold_implied(&self, hasher: &mut StableHasher) {
+    fn fold_per_node(&self, hasher: &mut StableHasher) {
         for (node, (index, _)) in &self.state.positions {
             hasher.words([node.0.into(), *index]);
         }
@@ -456,7 +456,7 @@ impl Checker for RaftSafety {
         violations.filter_map(|(name, violation)| violation.as_ref().map(|_| name)).collect()
     }
 
-    fn is_undecided(&self) -> bool {
+    fn may_be_undecided(&self) -> bool {
         self.reader.malformed().is_some() || self.state.gaps.iter().any(Option::is_some)
     }
 }

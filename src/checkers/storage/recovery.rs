@@ -260,7 +260,7 @@ impl Checker for Recovery {
         violation.map(|(&name, _)| name).collect()
     }
 
-    fn is_undecided(&self) -> bool {
+    fn may_be_undecided(&self) -> bool {
         self.is_undecided.contains(&true)
     }
 }

@@ -192,16 +192,16 @@ impl Checker for WithDeadlines {
         self.checker.fold(fold);
     }
 
-    fn fold_implied(&self, hasher: &mut StableHasher) {
-        self.checker.fold_implied(hasher);
+    fn fold_per_node(&self, hasher: &mut StableHasher) {
+        self.checker.fold_per_node(hasher);
     }
 
     fn broken(&mut self) -> Vec<&'static str> {
         self.checker.broken()
     }
 
-    fn is_undecided(&self) -> bool {
-        self.checker.is_undecided()
+    fn may_be_undecided(&self) -> bool {
+        self.checker.may_be_undecided()
     }
 }
 

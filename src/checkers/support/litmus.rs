@@ -257,11 +257,11 @@ impl<'a> CheckCase<'a> {
         of_property.expect("a property of the check")
     }
 
-    /// Returns whether the model checker would learn that a verdict is unknown.
-    pub(crate) fn is_undecided(&self, signals: &[Signal]) -> bool {
+    /// Returns whether the model checker would look for an unknown verdict.
+    pub(crate) fn may_be_undecided(&self, signals: &[Signal]) -> bool {
         let mut checker = self.build();
         signals.iter().for_each(|signal| checker.on_signal(signal));
-        checker.is_undecided()
+        checker.may_be_undecided()
     }
 
     #[track_caller]

@@ -206,8 +206,8 @@ impl Checker for Restricted {
         self.checker.fold(hasher);
     }
 
-    fn fold_implied(&self, hasher: &mut StableHasher) {
-        self.checker.fold_implied(hasher);
+    fn fold_per_node(&self, hasher: &mut StableHasher) {
+        self.checker.fold_per_node(hasher);
     }
 
     fn broken(&mut self) -> Vec<&'static str> {
@@ -216,7 +216,7 @@ impl Checker for Restricted {
         broken
     }
 
-    fn is_undecided(&self) -> bool {
-        self.checker.is_undecided()
+    fn may_be_undecided(&self) -> bool {
+        self.checker.may_be_undecided()
     }
 }

@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     base::model_version::ModelVersion,
+    checkers::STATE_MACHINE_SAFETY,
     engine::untimed::{CrashCoverage, HandlerKey},
     explore::{
         breadth_first::{SearchEnd, SearchOptions},
@@ -77,6 +78,9 @@ struct Header {
     reading_clocks: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_omitted_images: bool,
+    /// Whether the keys include the checkers' state per node. Those of releases up to d3be1a48 do not.
+    #[serde(default)]
+    has_per_node_state: bool,
     /// The version of the models. Releases up to d3be1a48 state none.
     #[serde(default)]
     version: Option<ModelVersion>,
@@ -115,6 +119,7 @@ impl Frontier {
                 .collect(),
             reading_clocks: reading_clocks.iter().map(|name| (*name).to_owned()).collect(),
             has_omitted_images: self.coverage.has_omitted_images,
+            has_per_node_state: !self.mode.omits_per_node_state,
             version: Some(plan.version()),
         };
         let mut to = Crc32cWriter::new(to);
@@ -145,8 +150,12 @@ impl Frontier {
         if header.distinct > options.states_max {
             return Err(ResumeError::TooLarge(header.distinct));
         }
-        let is_reduced = header.format != FORMAT_UNREDUCED;
-        let mut frontier = Self::empty(options, ModelMode { is_reduced, ..ModelMode::default() });
+        let mode = ModelMode {
+            is_reduced: header.format != FORMAT_UNREDUCED,
+            omits_per_node_state: !header.has_per_node_state,
+            ..ModelMode::default()
+        };
+        let mut frontier = Self::empty(options, mode);
         for id in 0..header.distinct {
             let key = u128::from_le_bytes(read_bytes(&mut from)?);
             let origin = u64::from_le_bytes(read_bytes(&mut from)?);
@@ -210,6 +219,11 @@ impl Header {
         }
         for (name, reason) in &self.undecided {
             reached.undecided.insert(properties().find(|known| known == name)?, reason.clone());
+        }
+        if !self.has_per_node_state && properties().any(|name| name == STATE_MACHINE_SAFETY) {
+            let reason = "the checkpoint is from a release that could miss a skipped entry: delete \
+                          it and search again";
+            reached.undecided.insert(STATE_MACHINE_SAFETY, reason.to_owned());
         }
         for name in &self.reading_clocks {
             reached.reading_clocks.insert(properties().find(|known| known == name)?);

@@ -13,7 +13,7 @@ use crate::{
     base::{digest::StableHasher, time::Time},
     checkers::Checker,
     engine::{events::operations::OpOutcome, untimed::cross_check::ObservedState},
-    explore::{monitors::checker_states_key, prelude::*},
+    explore::{monitors::CheckerKeys, prelude::*},
 };
 
 impl WorldModel {
@@ -30,7 +30,10 @@ impl WorldModel {
     ) -> Option<u128> {
         assert_eq!(self.options.network, Network::Set, "timed runs track only a message set");
         let has_invariants = self.cache.borrow().invariants.is_some();
-        assert!(!self.is_reduced && !has_invariants, "use `WorldModel::new` and `Checks::Off`");
+        assert!(
+            !self.mode.is_reduced && !has_invariants,
+            "use `WorldModel::new` and `Checks::Off`"
+        );
         let crashes = u16::try_from(observed.crashes).ok()?;
         let crashes = self.options.budgets.crashes.checked_sub(crashes)?;
         let firings = match self.options.budgets.firings {
@@ -58,8 +61,8 @@ impl WorldModel {
             fold_operation(&mut fold, stage, request_in_flight, responses);
         }
         let checker_states = match self.options.checks {
-            Checks::Explorable => checker_states_key(checkers),
-            Checks::Off => checker_states_key(&[]),
+            Checks::Explorable => CheckerKeys::of(checkers).whole,
+            Checks::Off => CheckerKeys::of(&[]).whole,
         };
         fold_u128(&mut fold, checker_states);
         fold_time_lower_bound(&mut fold, observed.earliest);

@@ -72,7 +72,7 @@ impl WorldModel {
         catch: Catcher<'_>,
         must_stop: &dyn Fn() -> bool,
     ) -> Option<PanickingPath> {
-        assert!(!self.is_reduced, "a reduced step may run several handlers");
+        assert!(!self.mode.is_reduced, "a reduced step may run several handlers");
         let search = PanicSearch { model: self, catch, culprit: Cell::new(None) };
         let mut watch =
             |_: &_| if must_stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };

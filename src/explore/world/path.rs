@@ -71,7 +71,7 @@ impl WorldModel {
     /// If a reduced path lets a node's message to itself wait, a path without that is searched for, and
     /// replaces it. The model then keeps to such paths.
     pub fn complete(&self, found: &mut Counterexample) {
-        if self.is_reduced && self.delayed_local_message(&found.path).is_some() {
+        if self.mode.is_reduced && self.delayed_local_message(&found.path).is_some() {
             self.delivers_local_first.set(true);
             let options =
                 SearchOptions { states_max: SECOND_SEARCH_STATES_MAX, ..SearchOptions::default() };

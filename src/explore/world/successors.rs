@@ -182,7 +182,7 @@ impl<'a> SuccessorGenerator<'a> {
     /// Generates all outcomes of delivering an input to a node, including mid-handler crashes if
     /// the budget allows.
     pub(super) fn stimulate(&mut self, node: NodeId, stimulus: NodeInput) {
-        if self.model.is_reduced {
+        if self.model.mode.is_reduced {
             return self.compound_steps(node, stimulus);
         }
         self.outcome_steps(node, stimulus, false);
@@ -224,7 +224,7 @@ impl<'a> SuccessorGenerator<'a> {
     /// Drops messages to a node that is down. With `Network::Set` and in a reduced search, they
     /// stay available for later delivery.
     fn drop_steps(&mut self, node: NodeId) {
-        if self.model.options.network == Network::Set || self.model.is_reduced {
+        if self.model.options.network == Network::Set || self.model.mode.is_reduced {
             return;
         }
         for InFlightMessage { to, message, .. } in self.messages_in_flight() {
@@ -237,7 +237,7 @@ impl<'a> SuccessorGenerator<'a> {
 
     fn network_fault_steps(&mut self) {
         // To a safety property, a lost message is one that has not arrived yet.
-        let may_lose = self.state.budgets_left.losses > 0 && !self.model.is_reduced;
+        let may_lose = self.state.budgets_left.losses > 0 && !self.model.mode.is_reduced;
         for InFlightMessage { message, .. } in self.messages_in_flight() {
             if may_lose && self.next_event() {
                 self.remove_message(message);

@@ -246,3 +246,28 @@ fn a_checkpoint_from_an_earlier_release_resumes_only_if_its_settings_are_unchang
         assert!(!resumes(name, &text.replace("run: (for: \"", "run: (for: \"1"), "1"), "{name}");
     }
 }
+
+/// Release d3be1a48 saved this search after 50 states, whose keys lack the nodes' applied indexes.
+#[test]
+fn a_released_checkpoint_of_raft_resumes_but_cannot_pass() {
+    let copy = format!("{}/released_raft", env!("CARGO_TARGET_TMPDIR"));
+    std::fs::copy("tests/released/checkpoints/small_election.checkpoint", &copy)
+        .expect("the checkpoint can be copied");
+    let resume = |max_states| {
+        let arguments = "explore scenarios/raft/small_election.ron --network multiset --firings 0 \
+                         --set protocol.nodes=2 --color never";
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        command.args(arguments.split(' '));
+        command.args(["--checkpoint", &copy, "--max-states", max_states]);
+        let output = command.output().expect("the binary runs");
+        assert_eq!(output.status.code(), Some(3));
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+    };
+
+    let [_, notes] = resume("60");
+    assert!(notes.contains("from 50 saved states") && !notes.contains("restarting"), "{notes}");
+    let [screen, notes] = resume("1000");
+    assert!(notes.contains("from 60 saved states") && !notes.contains("restarting"), "{notes}");
+    assert!(screen.contains("70 distinct, 104 generated"), "{screen}");
+    assert!(screen.contains("the checkpoint is from a release"), "{screen}");
+}

@@ -60,7 +60,7 @@ fn verdict(property: &str, trace: &[Event]) -> String {
     match case.result(property, &signals(trace)).verdict {
         Verdict::Violated(witness) => witness.sentence,
         Verdict::Unknown(reason) => {
-            assert!(case.is_undecided(&signals(trace)), "{reason}");
+            assert!(case.may_be_undecided(&signals(trace)), "{reason}");
             reason
         }
         other => other.word().to_owned(),

@@ -154,7 +154,7 @@ fn a_misplaced_write_is_undecided_until_a_recovery_ends_before_it() {
     for trace in [&beyond_a_gap[..], &overwriting] {
         illegal(PREFIX, trace);
         check.expect_verdict(ACKNOWLEDGED, &to_signals(trace), "unknown");
-        assert!(check.is_undecided(&to_signals(trace)));
+        assert!(check.may_be_undecided(&to_signals(trace)));
         illegal(ACKNOWLEDGED, &[trace, &[boot(P1), recovered(P1, 0)]].concat());
     }
 }

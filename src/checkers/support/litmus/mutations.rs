@@ -202,7 +202,7 @@ fn assert_hashes_distinguish(case: &CheckCase<'_>, trace: &[Signal]) {
             }
             let mut fold = StableHasher::NEW;
             checker.fold(&mut fold);
-            checker.fold_implied(&mut fold);
+            checker.fold_per_node(&mut fold);
             let violations = future_violations(
                 checker.fork().expect("the checker can be forked").as_mut(),
                 rest,

@@ -60,13 +60,13 @@ pub(super) fn explore_scenario(
         );
     }
     // A depth counts single steps, which only the unreduced search has.
-    let is_reduced = resumed.as_ref().map_or(arguments.depth.is_none(), Frontier::is_reduced);
-    if is_reduced && arguments.depth.is_some() {
+    let new_mode = ModelMode { is_reduced: arguments.depth.is_none(), ..ModelMode::default() };
+    let mode = resumed.as_ref().map_or(new_mode, Frontier::mode);
+    if mode.is_reduced && arguments.depth.is_some() {
         let why =
             "--depth needs a checkpoint that was started with it: omit it, or name another file";
         return Err(SearchError::Checkpoint(why.to_owned()));
     }
-    let mode = ModelMode { is_reduced, ..ModelMode::default() };
     let result = search(environment, arguments, plan, mode, resumed)?;
 
     let mut result = skipped_fields::confirm(environment, arguments, plan, result)?;
@@ -115,6 +115,7 @@ pub(super) fn search(
         // panic or a violation comes first.
         Err(_) => {}
     }
+    let model = WorldModel::build(plan, world, ModelMode { omits_per_node_state: false, ..mode });
     let (explored, memory_limit_hit) =
         catch_panic(|| explore_sequentially(environment, arguments, &model))
             .map_err(SearchError::Panic)?;

@@ -46,7 +46,11 @@ pub(super) fn confirm(
     let max_states =
         report.distinct.saturating_mul(GROWTH_MAX).max(STATES_MIN).min(arguments.max_states);
     let arguments = Arguments { max_states, checkpoint: None, ..arguments.clone() };
-    let mode = ModelMode { is_reduced: first.model.is_reduced(), compares_skipped_fields: true };
+    let mode = ModelMode {
+        is_reduced: first.model.is_reduced(),
+        compares_skipped_fields: true,
+        ..ModelMode::default()
+    };
     let second = search(environment, &arguments, plan, mode, None)?;
     if second.explored.report.end != SearchEnd::Cut(SearchBound::States) {
         return Ok(second);

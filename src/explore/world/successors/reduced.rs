@@ -39,7 +39,7 @@ impl SuccessorGenerator<'_> {
     pub(super) fn may_postpone(&self) -> bool {
         let ModelCache { invariants, untimed, .. } = &mut *self.model.cache.borrow_mut();
         let sees_states = |it: &mut Invariants| it.sees_states(untimed.as_mut(), &self.state.nodes);
-        self.model.is_reduced && !invariants.as_mut().is_some_and(sees_states)
+        self.model.mode.is_reduced && !invariants.as_mut().is_some_and(sees_states)
     }
 
     /// Returns whether an invariant has read a node's state since [`Self::may_postpone`].
@@ -125,8 +125,9 @@ impl SuccessorGenerator<'_> {
                 return None;
             }
         }
-        let checkers_key = cache.monitors.key(self.state.monitor);
-        if cache.monitors.key(self.next.monitor) != checkers_key {
+        // A change of this node's own checker state cannot affect the steps of other nodes.
+        let checkers_key = cache.monitors.shared_key(self.state.monitor);
+        if cache.monitors.shared_key(self.next.monitor) != checkers_key {
             return None;
         }
 
@@ -140,7 +141,7 @@ impl SuccessorGenerator<'_> {
         }
         let source = SignalSource::Transition(step.transition);
         let booted = cache.monitors.advance(self.next.monitor, source, &boot.signals);
-        (cache.monitors.key(booted) == checkers_key).then_some(step)
+        (cache.monitors.shared_key(booted) == checkers_key).then_some(step)
     }
 
     /// A crash that leaves everything as it was has only used up its budget.
