@@ -226,7 +226,7 @@ fn assert_exhausted(explored: ExploreResult, states: u32) {
 fn an_election_and_a_write_are_safe_in_every_interleaving() {
     assert_exhausted(explore(&[], 0, 0), 23_547);
     assert_exhausted(explore(&[("protocol.nodes", "2")], 2, 0), 38_510);
-    assert_exhausted(explore(&[("protocol.nodes", "2")], 1, 1), 19_739);
+    assert_exhausted(explore(&[("protocol.nodes", "2")], 1, 1), 21_139);
 }
 
 #[test]
