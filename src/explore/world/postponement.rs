@@ -21,6 +21,9 @@ use std::{collections::BTreeMap, ops::Range};
 
 /// The number of combinations of quiet deliveries above which they are taken one by one instead.
 const POINTS_MAX: usize = 256;
+/// A message that changes its node at this many further deliveries is assumed to do so without end.
+/// Listing its combinations would only reach `POINTS_MAX`, through ever larger states.
+const REDELIVERIES_MAX: usize = 3;
 /// The estimated size of a cached result, in bytes.
 const ENTRY_BYTES: usize = 192;
 
@@ -110,6 +113,9 @@ impl Search<'_> {
                     let steps = [&points[index].steps, self.compounds.steps(id)].concat();
                     let effects = self.observed(at, id);
                     if self.is_quiet(input, id, &effects) {
+                        if self.accumulates(effects.next, input)? {
+                            return Ok(None);
+                        }
                         self.add_point(&mut points, index, input, effects.next, steps);
                     } else if !self.can_come_first(&points, index, input, &effects)? {
                         found.push(steps);
@@ -118,6 +124,29 @@ impl Search<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Returns whether a message that stays in flight keeps leading quietly to new states, as when
+    /// each delivery queues a reply behind a grouped sync.
+    fn accumulates(&mut self, at: LocalStateId, input: NodeInput) -> Result<bool, NotExplorable> {
+        if !self.unobserved.deliveries || !matches!(input, NodeInput::Deliver(_)) {
+            return Ok(false);
+        }
+        let mut visited = vec![at];
+        for index in 0..REDELIVERIES_MAX {
+            let from = visited[index];
+            if !self.untimed.situation(from).takes_input {
+                return Ok(false);
+            }
+            let next = self.compounds_of(from, input)?.find_map(|id| {
+                let effects = self.observed(from, id);
+                let is_new = !visited.contains(&effects.next);
+                (is_new && self.is_quiet(input, id, &effects)).then_some(effects.next)
+            });
+            let Some(next) = next else { return Ok(false) };
+            visited.push(next);
+        }
+        Ok(true)
     }
 
     fn add_point(

@@ -114,6 +114,19 @@ fn the_reductions_keep_the_verdict_of_every_shipped_scenario_and_omitted_step() 
     assert!(exhausted >= amount(50, 2_500) && violated >= amount(5, 500));
 }
 
+/// Each redelivery to this broker queues one more reply behind its grouped sync, so the handler of
+/// that sync shows how many redeliveries the search has combined.
+#[test]
+fn redeliveries_that_accumulate_without_end_are_not_combined() {
+    let text = EditedText::new(include_str!("../../../scenarios/outbox/gap_aware_waits.ron"));
+    let plan = load(&Registry::built_in(), "outbox", &text).expect("the scenario is valid");
+    let model = WorldModel::reduced(&plan, WorldOptions::default());
+    assert_eq!(search(&model, 100), None);
+    let coverage = model.coverage();
+    let effects_max = coverage.handlers.values().map(|tested| tested.effects_max).max();
+    assert!(effects_max.is_some_and(|effects| effects < 10), "{effects_max:?}");
+}
+
 /// The network, the operations, the crashes and the timer firings.
 const BUDGETS: [(Network, usize, u16, Option<u32>); 2] =
     [(Network::Set, 1, 1, Some(1)), (Network::Multiset, 2, 1, Some(0))];
