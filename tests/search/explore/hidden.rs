@@ -1,4 +1,9 @@
 //! Searches that must not pass, although no node's state shows why.
+//!
+//! ```text
+//!   two histories, one state of the nodes ──▶ the checker keeps them apart ──▶ violated
+//!   an outside checker cannot decide ──▶ inconclusive, unless it expects later events to settle it
+//! ```
 
 use serde::{Deserialize, Serialize};
 use splitbrain::{

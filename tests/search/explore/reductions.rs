@@ -9,6 +9,7 @@ use super::generated::{Generated, SEEN, sends_to_itself};
 use crate::{
     amount::{amount, has_fixed_seeds, seed_range},
     parallel::map_in_parallel,
+    repository::read_file,
     stories::shipped,
 };
 use splitbrain::{
@@ -118,7 +119,7 @@ fn the_reductions_keep_the_verdict_of_every_shipped_scenario_and_omitted_step() 
 /// that sync shows how many redeliveries the search has combined.
 #[test]
 fn redeliveries_that_accumulate_without_end_are_not_combined() {
-    let text = EditedText::new(include_str!("../../../scenarios/outbox/gap_aware_waits.ron"));
+    let text = EditedText::new(read_file("scenarios/outbox/gap_aware_waits.ron"));
     let plan = load(&Registry::built_in(), "outbox", &text).expect("the scenario is valid");
     let model = WorldModel::reduced(&plan, WorldOptions::default());
     assert_eq!(search(&model, 100), None);
