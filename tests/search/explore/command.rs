@@ -269,5 +269,6 @@ fn a_released_checkpoint_of_raft_resumes_but_cannot_pass() {
     let [screen, notes] = resume("1000");
     assert!(notes.contains("from 60 saved states") && !notes.contains("restarting"), "{notes}");
     assert!(screen.contains("70 distinct, 104 generated"), "{screen}");
+    assert!(screen.contains("unknown    raft.state_machine_safety"), "{screen}");
     assert!(screen.contains("the checkpoint is from a release"), "{screen}");
 }

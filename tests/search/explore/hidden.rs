@@ -23,14 +23,16 @@ const FOLLOWER: NodeId = NodeId(1);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Message {
     Apply(i64),
-    /// The bug: the follower advances its applied index, but applies nothing.
-    Advance(i64),
+    /// The bug: at the second delivery, the follower advances to index 1 but applies nothing.
+    Advance,
 }
 
-/// A log of two entries. The follower's state is the same after `Apply(1)` and `Advance(1)`.
+/// A log of two entries. The follower's state is the same after `Apply(1)` and after the bug. The bug
+/// takes two steps, so that a breadth-first search reaches that state without it first.
 #[derive(Clone, Debug, Default, Serialize)]
 struct Skipper {
     applied: i64,
+    is_advancing: bool,
 }
 
 impl Skipper {
@@ -82,7 +84,7 @@ impl Protocol for Skipper {
         if ctx.me() == LEADER {
             self.apply_next(ctx);
             self.apply_next(ctx);
-            for message in [Message::Apply(1), Message::Advance(1), Message::Apply(2)] {
+            for message in [Message::Apply(1), Message::Advance, Message::Apply(2)] {
                 ctx.send(FOLLOWER, message);
             }
         }
@@ -91,26 +93,29 @@ impl Protocol for Skipper {
     fn on_message(&mut self, _: NodeId, message: Message, ctx: &mut Ctx<'_, Self>) {
         match message {
             Message::Apply(index) if index == self.applied + 1 => self.apply_next(ctx),
-            Message::Advance(index) if index == self.applied + 1 => self.applied = index,
-            Message::Apply(_) | Message::Advance(_) => {}
+            Message::Advance if self.applied == 0 && !self.is_advancing => self.is_advancing = true,
+            Message::Advance if self.applied == 0 => {
+                *self = Self { applied: 1, is_advancing: false }
+            }
+            Message::Apply(_) | Message::Advance => {}
         }
     }
 }
 
-const DOUBTED: &str = "doubted";
-const DOUBT: &str = "the events do not show enough";
+const PROPERTY: &str = "undecidable";
+const REASON: &str = "the events do not show enough";
 
 /// A checker that has only the methods that `explore` needs, and can never decide.
-struct Doubter;
+struct AlwaysUnknown;
 
 /// The same checker, but it claims that later events settle its verdict.
-struct Optimist;
+struct TemporarilyUnknown;
 
-impl Doubter {
+impl AlwaysUnknown {
     const ENTRY: CheckEntry = CheckEntry {
-        name: "Doubter",
+        name: "AlwaysUnknown",
         properties: &[PropertyInfo {
-            name: DOUBTED,
+            name: PROPERTY,
             demands: "nothing",
             exercised_by: "any event",
             source: "this test",
@@ -119,23 +124,26 @@ impl Doubter {
     };
 }
 
-impl Optimist {
-    const ENTRY: CheckEntry =
-        CheckEntry { name: "Optimist", build: |_, _, _| Ok(Box::new(Self)), ..Doubter::ENTRY };
+impl TemporarilyUnknown {
+    const ENTRY: CheckEntry = CheckEntry {
+        name: "TemporarilyUnknown",
+        build: |_, _, _| Ok(Box::new(Self)),
+        ..AlwaysUnknown::ENTRY
+    };
 }
 
-impl Checker for Doubter {
+impl Checker for AlwaysUnknown {
     fn reset(&mut self) {}
 
     fn on_signal(&mut self, _: &Signal) {}
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
-        let verdict = Verdict::Unknown(DOUBT.to_owned());
-        vec![CheckResult { property: DOUBTED, verdict, exercised: 1, note: String::new() }]
+        let verdict = Verdict::Unknown(REASON.to_owned());
+        vec![CheckResult { property: PROPERTY, verdict, exercised: 1, note: String::new() }]
     }
 
     fn explorable(&self) -> &'static [&'static str] {
-        &[DOUBTED]
+        &[PROPERTY]
     }
 
     fn fork(&self) -> Option<Box<dyn Checker>> {
@@ -143,17 +151,17 @@ impl Checker for Doubter {
     }
 }
 
-impl Checker for Optimist {
+impl Checker for TemporarilyUnknown {
     fn reset(&mut self) {}
 
     fn on_signal(&mut self, _: &Signal) {}
 
     fn finish(&mut self, end: &EndOfRun<'_>) -> Vec<CheckResult> {
-        Doubter.finish(end)
+        AlwaysUnknown.finish(end)
     }
 
     fn explorable(&self) -> &'static [&'static str] {
-        &[DOUBTED]
+        &[PROPERTY]
     }
 
     fn fork(&self) -> Option<Box<dyn Checker>> {
@@ -169,8 +177,8 @@ impl Checker for Optimist {
 fn models(check: &str) -> [WorldModel; 2] {
     let registry = Registry::built_in().with_protocol::<Skipper>();
     let registry = match check {
-        "Optimist" => registry.with_check(Optimist::ENTRY),
-        _ => registry.with_check(Doubter::ENTRY),
+        "TemporarilyUnknown" => registry.with_check(TemporarilyUnknown::ENTRY),
+        _ => registry.with_check(AlwaysUnknown::ENTRY),
     };
     let text = format!(
         r#"Scenario(title: "two entries", protocol: Skipper(), checks: [{check}], run: (for: "1s"))"#
@@ -197,17 +205,17 @@ fn a_skipped_raft_entry_is_found_although_the_node_ends_in_the_same_state() {
 
 #[test]
 fn an_unknown_verdict_of_an_outside_checker_is_reported_with_its_reason() {
-    for model in models("Doubter") {
+    for model in models("AlwaysUnknown") {
         assert_eq!(search(&model).end, SearchEnd::Exhausted);
-        assert_eq!(model.undecided_reason(DOUBTED).as_deref(), Some(DOUBT));
+        assert_eq!(model.undecided_reason(PROPERTY).as_deref(), Some(REASON));
     }
 }
 
 #[test]
 fn a_checker_can_declare_that_its_unknown_verdict_is_temporary() {
-    for model in models("Optimist") {
+    for model in models("TemporarilyUnknown") {
         assert_eq!(search(&model).end, SearchEnd::Exhausted);
-        assert!(model.is_tested(DOUBTED));
-        assert_eq!(model.undecided_reason(DOUBTED), None);
+        assert!(model.is_tested(PROPERTY));
+        assert_eq!(model.undecided_reason(PROPERTY), None);
     }
 }
