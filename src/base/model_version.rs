@@ -235,6 +235,8 @@ corrections! {
 
         /// A shared lock queues behind a waiter while its row still records a lock that has ended.
         EndedLockStillQueues,
+        /// A waiter meets the savepoint that first wrote a row, and not one that wrote it again.
+        WaitsFollowRowVersions,
         /// A constant with times fails when its write is planned, unless the session's settings affect it.
         TimesFolded,
         /// An insert of several rows evaluates a row's values before the defaults of its other columns.

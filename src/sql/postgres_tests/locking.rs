@@ -15,7 +15,7 @@ pub(super) const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 40] = [
+const CASES: [(&str, Isolation, &str); 44] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -218,6 +218,42 @@ const CASES: [(&str, Isolation, &str); 40] = [
         0 RELEASE SAVEPOINT inside
         0 UPDATE a SET n = 21 WHERE id = 2
         1 UPDATE a SET n = 22 WHERE id = 2 => 1: waits
+        0 ROLLBACK TO SAVEPOINT outside => 0: 0; 1: 1"),
+    ("a wait for a released write outlasts the outer savepoint's second write", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 RELEASE SAVEPOINT inside
+        0 UPDATE a SET n = 22 WHERE id = 2
+        1 UPDATE a SET n = 23 WHERE id = 2 => 1: waits
+        0 ROLLBACK TO SAVEPOINT outside
+        0 COMMIT => 0: 0; 1: 1"),
+    ("a wait for a released write outlasts the outer savepoint's stronger lock", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 RELEASE SAVEPOINT inside
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (21)
+        1 UPDATE a SET n = 23 WHERE id = 2 => 1: waits
+        0 ROLLBACK TO SAVEPOINT outside
+        0 COMMIT => 0: 0; 1: 1"),
+    ("a wait for a released lock and write outlasts a second write", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (20)
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 RELEASE SAVEPOINT inside
+        0 DELETE FROM a WHERE id = 2
+        1 UPDATE a SET n = 23 WHERE id = 2 => 1: waits
+        0 ROLLBACK TO SAVEPOINT outside
+        0 COMMIT => 0: 0; 1: 1"),
+    ("a new child waits only for the savepoint that deleted its updated parent", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 RELEASE SAVEPOINT inside
+        0 DELETE FROM a WHERE id = 2
+        1 INSERT INTO b VALUES (2, 2) => 1: waits
         0 ROLLBACK TO SAVEPOINT outside => 0: 0; 1: 1"),
     ("a second waiter stays behind a wait that outlasts its lock", ReadCommitted, "
         0 SAVEPOINT outside

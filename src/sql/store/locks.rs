@@ -8,8 +8,9 @@
 //!   Update             x        x         x         x       DELETE, and UPDATE of a unique key
 //! ```
 //!
-//! A request for a row waits for one conflicting holder at a time, by ascending xid. A deadlock with a
-//! later holder is therefore found only after the earlier ones have ended, as in PostgreSQL.
+//! A request for a row waits for one conflicting holder at a time: by row version, and then by ascending
+//! xid. A deadlock with a later holder is therefore found only after the earlier ones have ended, as in
+//! PostgreSQL.
 
 use super::{
     savepoints::Xid,
@@ -28,6 +29,8 @@ pub(super) struct Grant {
     is_write: bool,
     /// The lock is on the version that this snapshot shows, and on all later ones.
     snapshot: Option<u64>,
+    /// The number of versions that the holder had written before. The lock is on the last of them.
+    earlier_writes: usize,
     header: Header,
 }
 
@@ -75,13 +78,15 @@ impl Store {
     /// The holder for which a request must wait first.
     fn rival(&self, id: TxnId, target: Target, mode: LockMode) -> Option<Blocker> {
         let grants = self.locks.get(&target)?.iter();
-        let conflicts = grants.filter(|own| own.holder.txn != id && own.mode.conflicts_with(mode));
-        let mut rivals = conflicts.map(|grant| grant.holder);
-        if self.version.has(Correction::WaiterOrder) {
-            rivals.min_by_key(|rival| rival.xid)
+        let mut rivals = grants.filter(|own| own.holder.txn != id && own.mode.conflicts_with(mode));
+        let first = if self.version.has(Correction::WaitsFollowRowVersions) {
+            rivals.min_by_key(|rival| (rival.earlier_writes, rival.holder.xid))
+        } else if self.version.has(Correction::WaiterOrder) {
+            rivals.min_by_key(|rival| rival.holder.xid)
         } else {
             rivals.next()
-        }
+        };
+        first.map(|grant| grant.holder)
     }
 
     /// Waits for the `KeyShare` locks that a replaced version keeps from those that saw it. This
@@ -183,6 +188,7 @@ impl Store {
         let xid = (!is_advisory).then(|| self.xid(id));
         let snapshot = self.txn(id).statement_snapshot();
         let version = self.last_commit(target);
+        let earlier_writes = self.open_versions(id, target);
         let grants = self.locks.entry(target).or_default();
         let strongest = grants.iter().map(|grant| grant.mode).fold(mode, LockMode::max);
         let header = Header { strongest, version };
@@ -190,7 +196,7 @@ impl Store {
         let earlier = grants.iter().rposition(|grant| grant.holder.txn == id);
         let position = earlier.map_or(grants.len(), |position| position + 1);
         let holder = Blocker { txn: id, xid };
-        grants.insert(position, Grant { holder, mode, is_write, snapshot, header });
+        grants.insert(position, Grant { holder, mode, is_write, snapshot, earlier_writes, header });
         self.txn_mut(id).locks.push((target, earlier.is_some()));
         Ok(true)
     }
@@ -211,6 +217,14 @@ impl Store {
     fn is_held_only_by_writer(&self, target: Target) -> bool {
         let open = self.chain(target).last().filter(|version| version.committed.is_none());
         open.is_some_and(|open| self.locks[&target].iter().all(|own| own.holder.txn == open.writer))
+    }
+
+    /// The number of uncommitted versions that the transaction has written.
+    fn open_versions(&self, id: TxnId, target: Target) -> usize {
+        let newest_first = self.chain(target).iter().rev();
+        newest_first
+            .take_while(|version| version.committed.is_none() && version.writer == id)
+            .count()
     }
 
     /// The time of the newest committed version.
