@@ -62,10 +62,10 @@ fn no_acknowledged_or_observed_write_is_silently_lost_under_random_faults() {
     held.assert_exercised(5, seeds / 10).assert_effective(8, seeds / 10);
 }
 
-/// The swarm has both faults, so it does not check `recovery.idempotent`.
+/// Bit rot together with a full disk voids `recovery.idempotent`, so the swarm does not check it.
 #[test]
 #[ignore = "slow"]
-fn recovery_is_idempotent_without_either_bit_rot_or_a_full_disk() {
+fn recovery_is_idempotent_unless_rot_meets_a_full_disk_under_random_faults() {
     let seeds = swarm_seeds();
     for omitted in ["rot", "full"] {
         let plan = filtered_swarm(|id| id != omitted, ALL_CHECKS);
@@ -74,7 +74,7 @@ fn recovery_is_idempotent_without_either_bit_rot_or_a_full_disk() {
 }
 
 #[test]
-fn bit_rot_in_a_tail_that_a_full_disk_left_unsealed_violates_only_idempotence() {
+fn a_rare_seed_of_the_swarm_violates_idempotence_and_nothing_else() {
     let plan = WAL.scenario("swarm", &[("checks", ALL_CHECKS)]);
     let (_, results) = plan.runner().judge(Seed(3_796_751_077));
     let violated: Vec<_> =
