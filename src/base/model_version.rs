@@ -235,7 +235,7 @@ corrections! {
 
         /// A shared lock queues behind a waiter while its row still records a lock that has ended.
         EndedLockStillQueues,
-        /// A waiter meets the savepoint that first wrote a row, and not one that wrote it again.
+        /// A request waits for the savepoint that first wrote a row before one that locked it later.
         WaitsFollowRowVersions,
         /// A constant with times fails when its write is planned, unless the session's settings affect it.
         TimesFolded,

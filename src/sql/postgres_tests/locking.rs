@@ -211,7 +211,7 @@ const CASES: [(&str, Isolation, &str); 44] = [
         0 RELEASE SAVEPOINT inside
         0 SELECT 1 / 0 => 0: !22012
         0 ROLLBACK => 0: 0; 1: 1"),
-    ("but not if the outer savepoint has since written the row", ReadCommitted, "
+    ("but not if the outer savepoint is the first to write the row", ReadCommitted, "
         0 SAVEPOINT outside
         0 SAVEPOINT inside
         0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (20)

@@ -29,7 +29,7 @@ pub(super) struct Grant {
     is_write: bool,
     /// The lock is on the version that this snapshot shows, and on all later ones.
     snapshot: Option<u64>,
-    /// The number of versions that the holder had written before. The lock is on the last of them.
+    /// The versions of the row that the holder had already written. Waiters meet older versions first.
     earlier_writes: usize,
     header: Header,
 }
@@ -178,7 +178,7 @@ impl Store {
         if let Some(earlier) = self.waits.ahead_of(id, wanted, || self.last_commit(target)) {
             return Err(self.must_wait(id, Blocker { txn: earlier, xid: None }, wanted));
         }
-        // A write adds its own xid to a lock of a released savepoint, and waiters meet that first.
+        // A first write adds its own xid to a lock of a released savepoint, and waiters meet that first.
         let writer = is_write.then(|| self.xid(id));
         let covers = |own: &Grant| own.mode >= mode && (!is_write || own.holder.xid <= writer);
         if self.grants_of(id, target).any(covers) {
