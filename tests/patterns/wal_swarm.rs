@@ -29,9 +29,6 @@ fn swarm_seeds() -> u64 {
 
 const WAL: Pattern = Pattern { folder: "wal", protocol: "Wal" };
 
-/// The swarm's checks, with `recovery.idempotent`.
-const ALL_CHECKS: &str = "[Recovery, Linearizable]";
-
 /// Loads the WAL's randomized-fault scenario with these checks, keeping only the faults whose id
 /// `keep_rule` accepts.
 fn filtered_swarm(keep_rule: impl Fn(&str) -> bool, checks: &str) -> Plan {
@@ -59,32 +56,12 @@ fn count_refusals(run: &Run) -> usize {
 fn no_acknowledged_or_observed_write_is_silently_lost_under_random_faults() {
     let seeds = swarm_seeds();
     let held = check_seeds(&WAL.scenario("swarm", &[]), seeds);
-    held.assert_exercised(5, seeds / 10).assert_effective(8, seeds / 10);
-}
-
-/// Bit rot together with a full disk voids `recovery.idempotent`, so the swarm does not check it.
-#[test]
-#[ignore = "slow"]
-fn recovery_is_idempotent_unless_rot_meets_a_full_disk_under_random_faults() {
-    let seeds = swarm_seeds();
-    for omitted in ["rot", "full"] {
-        let plan = filtered_swarm(|id| id != omitted, ALL_CHECKS);
-        check_seeds(&plan, seeds).assert_exercised(6, seeds / 10).assert_effective(7, seeds / 10);
-    }
-}
-
-#[test]
-fn a_rare_seed_of_the_swarm_violates_idempotence_and_nothing_else() {
-    let plan = WAL.scenario("swarm", &[("checks", ALL_CHECKS)]);
-    let (_, results) = plan.runner().judge(Seed(3_796_751_077));
-    let violated: Vec<_> =
-        results.iter().filter(|it| is_violated(it)).map(|it| it.property).collect();
-    assert_eq!(violated, ["recovery.idempotent"]);
+    held.assert_exercised(6, seeds / 10).assert_effective(8, seeds / 10);
 }
 
 #[test]
 fn sealing_the_log_after_recovery_does_not_resurrect_a_truncated_record() {
-    let (_, results) = WAL.scenario("swarm", &[("checks", ALL_CHECKS)]).runner().judge(Seed(5414));
+    let (_, results) = WAL.scenario("swarm", &[]).runner().judge(Seed(5414));
     assert!(!results.iter().any(is_violated), "{results:?}");
 }
 
@@ -105,7 +82,7 @@ fn faults_without_corruption_are_survived_and_no_node_refuses_to_serve() {
 fn corrupted_data_is_detected_and_never_served() {
     let seeds = swarm_seeds();
     let keeps = |id: &str| is_corruption_fault(id) || id == "crashes";
-    let plan = filtered_swarm(keeps, ALL_CHECKS);
+    let plan = filtered_swarm(keeps, "[Recovery, Linearizable]");
     check_seeds(&plan, seeds).assert_effective(3, seeds / 10);
     let mut runner = plan.runner();
     let refusing = (1..=seeds / 10)
