@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     base::{
+        model_version::Correction,
         settings::{Bounds, Described as _},
         text::{decode::decode_parsed, source::PathError},
     },
@@ -291,9 +292,13 @@ fn is_drawn_by_default(
             uses_disk && (!reads_as_new || is_tolerated(FAILED_SYNC_READ_AS_NEW))
         }
         FaultKind::FullDisk => {
+            // The guarantees describe the current version. Earlier ones keep the kinds that they drew.
+            let lacks_correction = !setup.script.version.has(Correction::RecoveryAwaitsSeal)
+                && checked().any(|property| property == "recovery.idempotent");
+            let is_tolerated_with_rot = is_tolerated(ROT_WITH_FULL_DISK) && !lacks_correction;
             has_files
                 && is_tolerated("Full")
-                && (!earlier.contains(&FaultKind::Rot) || is_tolerated(ROT_WITH_FULL_DISK))
+                && (!earlier.contains(&FaultKind::Rot) || is_tolerated_with_rot)
         }
         FaultKind::Rot => has_files && is_tolerated("Rots"),
         FaultKind::Misdirection => has_files && is_tolerated("Misdirects"),

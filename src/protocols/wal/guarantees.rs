@@ -90,13 +90,15 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |_| true,
-            Exception::with(
-                &[ROT_WITH_FULL_DISK],
-                &["recovery.idempotent"],
-                "On a full disk recovery cannot seal the tail, so the next recovery can truncate it.",
-                &["wal/a_full_disk_leaves_the_tail_unsealed@1"],
-            ),
+            |config| config.seal != SealPolicy::BeforeAcknowledge,
+            Exception {
+                breaks: &["recovery.idempotent"],
+                settings: "seal: Never or WhenIdle(…)",
+                faults: &[ROT_WITH_FULL_DISK],
+                why: "On a full disk recovery cannot seal the tail, so the next recovery can \
+                      truncate it.",
+                shown: ViolationEvidence::By(&["wal/a_full_disk_leaves_the_tail_unsealed@1"]),
+            },
         ),
         (
             |_| true,

@@ -19,7 +19,7 @@ use super::{
     settings::{Acknowledge, FailoverMode, Interval, SealPolicy},
 };
 use crate::{
-    base::ids::Lsn,
+    base::{ids::Lsn, model_version::Correction},
     blocks::journal::{self, Journal, RecoveredLog, Verify},
     engine::storage::disk::SECTOR_BYTES,
     protocols::prelude::*,
@@ -72,7 +72,7 @@ impl Wal {
     fn seal_recovered_log(&mut self, log: &RecoveredLog, ctx: &mut Ctx<'_>) {
         self.sealed_lsn = log.synced;
         let is_sealing_enabled = ctx.config().seal != SealPolicy::Never;
-        if is_sealing_enabled && log.synced < log.last && ctx.has_room() {
+        if is_sealing_enabled && log.synced < log.last && (requires_seal(ctx) || ctx.has_room()) {
             self.journal.seal(ctx);
             ctx.sync_file(Step::ForceBeforeAcknowledge, self.journal.file());
             self.sealed_lsn = log.last;
@@ -156,6 +156,12 @@ impl Wal {
             _ => {}
         }
     }
+}
+
+/// Returns whether recovery writes its seal even on a full disk, which stops the node until there is
+/// space. Otherwise the node serves reads at once, but bit rot can still truncate the recovered tail.
+fn requires_seal(ctx: &mut Ctx<'_>) -> bool {
+    ctx.config().seal == SealPolicy::BeforeAcknowledge && ctx.has(Correction::RecoveryAwaitsSeal)
 }
 
 fn verification_level(ctx: &mut Ctx<'_>) -> Verify {
