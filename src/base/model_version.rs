@@ -230,8 +230,8 @@ corrections! {
         DelayedJoinIgnoredInOutage,
         /// A primary refuses a session token of its own term beyond its log, instead of deferring it.
         LostTokenRefused,
-        /// A log that seals before it acknowledges does not finish recovery without space for a seal.
-        RecoveryAwaitsSeal,
+        /// With `seal: BeforeAcknowledge`, recovery, a takeover and log shipping also wait for a seal.
+        SealedBeforeExposed,
 
         // The built-in SQL engine
 

@@ -43,7 +43,7 @@
 //! `silence` minus `lease`.
 
 use crate::{
-    base::{debug_text::debug_text, ids::Lsn, settings::Described as _},
+    base::{debug_text::debug_text, ids::Lsn, model_version::Correction, settings::Described as _},
     blocks::journal::{self, Journal},
     engine::{
         api::{
@@ -92,6 +92,9 @@ const PAGES_MAX: u32 = 1 << 16;
 
 /// The maximum number of changes shipped in one message.
 const SHIPMENT_MAX: usize = 64;
+
+/// How often `EachCommit` retries a seal on a full disk. Group commit is paced by its syncs.
+const SEAL_RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Disk completions, which a node sends to itself, and log-shipping messages.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +153,7 @@ debug_text!(LogBatch {
 /// The timers of the primary and the standby.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Timer {
-    /// The group-commit window or the periodic sync interval has elapsed.
+    /// The group-commit window or the periodic sync interval has elapsed, or a seal is retried.
     Force,
     /// The log is idle, so the node appends an empty log record that marks the last batch as
     /// synced.
@@ -560,15 +563,26 @@ impl Wal {
         self.journal.note_synced(last_lsn);
         self.sealed_lsn = self.sealed_lsn.max(sealed_lsn);
         ctx.emit(Fact::Synced(u64::from(last_lsn.0)));
+        let exposed_lsn = self.exposed_lsn(last_lsn, ctx);
         match self.role {
-            Role::Standby => self.acknowledge_synced(last_lsn, ctx),
-            _ => self.ship(last_lsn, ctx),
+            Role::Standby => self.acknowledge_synced(exposed_lsn, ctx),
+            _ => self.ship(exposed_lsn, ctx),
         }
         self.send_committed_responses(ctx);
         if self.pending_responses.iter().any(|&(lsn, ..)| lsn > self.durable_lsn(ctx)) {
-            self.request_force(ctx);
+            self.force_again(ctx);
         } else if let SealPolicy::WhenIdle(idle) = ctx.config().seal {
             ctx.set_timer(idle, Timer::Seal);
+        }
+    }
+
+    /// Follows a force that has left changes unsynced or unsealed.
+    fn force_again(&mut self, ctx: &mut Ctx<'_>) {
+        // Such a force completes within this handler, so without space it would repeat forever.
+        if ctx.config().acknowledge == Acknowledge::EachCommit && !ctx.has_room() {
+            ctx.set_timer(SEAL_RETRY_INTERVAL, Timer::Force);
+        } else {
+            self.request_force(ctx);
         }
     }
 
@@ -596,6 +610,12 @@ impl Wal {
             self.force(ctx);
         }
     }
+}
+
+/// Returns whether a change must be sealed before the node exposes it in any way. Until then, bit rot
+/// and a restart can remove the change without an error.
+fn requires_seal(ctx: &mut Ctx<'_>) -> bool {
+    ctx.config().seal == SealPolicy::BeforeAcknowledge && ctx.has(Correction::SealedBeforeExposed)
 }
 
 const JOURNAL_STEPS: journal::Steps<Step> =

@@ -293,7 +293,7 @@ fn is_drawn_by_default(
         }
         FaultKind::FullDisk => {
             // The guarantees describe the current version. Earlier ones keep the kinds that they drew.
-            let lacks_correction = !setup.script.version.has(Correction::RecoveryAwaitsSeal)
+            let lacks_correction = !setup.script.version.has(Correction::SealedBeforeExposed)
                 && checked().any(|property| property == "recovery.idempotent");
             let is_tolerated_with_rot = is_tolerated(ROT_WITH_FULL_DISK) && !lacks_correction;
             has_files

@@ -141,7 +141,7 @@ fn chaos_injects_only_the_fault_classes_that_a_protocol_claims_to_tolerate() {
     // Bit rot voids `progress`, which only the second swarm checks.
     assert!(installed("wal/swarm", &[]).contains("rot"));
     assert!(!installed("wal/swarm_standby", &[]).contains("rot"));
-    // Until version 4, bit rot on a full disk voided `recovery.idempotent`.
+    // Up to version 4, bit rot on a full disk voided `recovery.idempotent`.
     assert!(installed("wal/swarm", &[]).contains("full_disk"));
     assert!(!installed("wal/swarm", &[("version", "4")]).contains("full_disk"));
     assert!(installed("quorum/swarm", &[]).contains("jump_clock"));

@@ -55,4 +55,5 @@ mod trace_text;
 mod wal_explored;
 mod wal_ground_truth;
 mod wal_guarantees;
+mod wal_seals;
 mod wal_swarm;

@@ -66,20 +66,6 @@ fn sealing_the_log_after_recovery_does_not_resurrect_a_truncated_record() {
 }
 
 #[test]
-fn a_log_that_seals_before_acknowledging_waits_for_space_to_seal_its_recovered_tail() {
-    for (name, seed) in [("a_full_disk_leaves_the_tail_unsealed", 1), ("swarm", 3_796_751_077)] {
-        let run_in = |version| {
-            let settings = [("protocol.seal", "BeforeAcknowledge"), ("version", version)];
-            WAL.scenario(name, &settings).runner().run(Seed(seed), Recording::Full)
-        };
-        assert!(violates("recovery.idempotent", &run_in("4").judgements), "{name}");
-        let corrected = run_in("5");
-        assert!(!corrected.judgements.iter().any(is_violated), "{:?}", corrected.judgements);
-        assert!(count_refusals(&corrected) > 0, "{name}: the damaged tail must be detected");
-    }
-}
-
-#[test]
 #[ignore = "slow"]
 fn faults_without_corruption_are_survived_and_no_node_refuses_to_serve() {
     let seeds = swarm_seeds();

@@ -16,10 +16,11 @@ use super::{
     CHECKPOINT_FILE, Ctx, JOURNAL_STEPS, PAGE_FILE, PRIMARY, PROMOTION_MARKER, Role, Step, Timer,
     Wal,
     pages::{Change, Checkpoint, Page, RecoveryError},
+    requires_seal,
     settings::{Acknowledge, FailoverMode, Interval, SealPolicy},
 };
 use crate::{
-    base::{ids::Lsn, model_version::Correction},
+    base::ids::Lsn,
     blocks::journal::{self, Journal, RecoveredLog, Verify},
     engine::storage::disk::SECTOR_BYTES,
     protocols::prelude::*,
@@ -47,11 +48,13 @@ impl Wal {
         for entry in &mut log.entries {
             let change = Change::decode(&List::from(std::mem::take(&mut entry.payload)));
             self.redo(entry.lsn, change, ctx);
-            match self.role {
-                Role::Standby => ctx.emit(Fact::Applied(u64::from(entry.lsn.0))),
-                _ if self.has_standby(ctx) => _ = self.unacked_changes.insert(entry.lsn, change),
-                _ => {}
+            if self.has_standby(ctx) {
+                self.unacked_changes.insert(entry.lsn, change);
             }
+        }
+        let applies_after_seal = requires_seal(ctx);
+        if !applies_after_seal {
+            self.emit_applied(&log, ctx);
         }
         self.checkpoint_lsn = checkpoint.redo_lsn;
         self.journal = Journal::open(&log, JOURNAL_STEPS, ctx);
@@ -59,6 +62,9 @@ impl Wal {
             ctx.emit(Fact::Synced(u64::from(log.last.0))); // Recovered data is on disk.
         }
         self.seal_recovered_log(&log, ctx);
+        if applies_after_seal {
+            self.emit_applied(&log, ctx);
+        }
         match self.role {
             Role::Standby => self.standby_lsn = log.last,
             Role::AwaitingLease => {}
@@ -73,10 +79,16 @@ impl Wal {
         self.sealed_lsn = log.synced;
         let is_sealing_enabled = ctx.config().seal != SealPolicy::Never;
         if is_sealing_enabled && log.synced < log.last && (requires_seal(ctx) || ctx.has_room()) {
-            self.journal.seal(ctx);
-            ctx.sync_file(Step::ForceBeforeAcknowledge, self.journal.file());
-            self.sealed_lsn = log.last;
+            self.seal_before_serving(ctx);
         }
+    }
+
+    /// Seals the synced log, and makes the handler's later effects wait for that. If the seal needs
+    /// space on a full disk, the node stops until there is some.
+    pub(super) fn seal_before_serving(&mut self, ctx: &mut Ctx<'_>) {
+        self.journal.seal(ctx);
+        ctx.sync_file(Step::ForceBeforeAcknowledge, self.journal.file());
+        self.sealed_lsn = self.journal.synced();
     }
 
     fn load_pages(
@@ -127,6 +139,15 @@ impl Wal {
         Ok(())
     }
 
+    /// On a standby, reports the recovered changes to the checkers as applied.
+    fn emit_applied(&self, log: &RecoveredLog, ctx: &mut Ctx<'_>) {
+        if self.role == Role::Standby {
+            for entry in &log.entries {
+                ctx.emit(Fact::Applied(u64::from(entry.lsn.0)));
+            }
+        }
+    }
+
     pub(super) fn emit_recovered(&self, ctx: &mut Ctx<'_>) {
         ctx.emit(Fact::Recovered(u64::from(self.journal.last().0)));
         let keys = u32::from(ctx.config().keys_per_page);
@@ -156,12 +177,6 @@ impl Wal {
             _ => {}
         }
     }
-}
-
-/// Returns whether recovery writes its seal even on a full disk, which stops the node until there is
-/// space. Otherwise the node serves reads at once, but bit rot can still truncate the recovered tail.
-fn requires_seal(ctx: &mut Ctx<'_>) -> bool {
-    ctx.config().seal == SealPolicy::BeforeAcknowledge && ctx.has(Correction::RecoveryAwaitsSeal)
 }
 
 fn verification_level(ctx: &mut Ctx<'_>) -> Verify {

@@ -70,7 +70,8 @@ crate::settings! {
         Never,
         /// Marks the last batch as synced, with an empty log record, after this much idle time.
         WhenIdle(Duration),
-        /// Before acknowledging a batch, syncs an empty log record that marks the batch as synced.
+        /// Before acknowledging or shipping a batch, syncs an empty log record that marks the batch
+        /// as synced. Recovery and a takeover do the same, so they wait for space on a full disk.
         BeforeAcknowledge,
     }
 

@@ -15,7 +15,7 @@
 
 use super::{
     Ctx, LogBatch, Message, PROMOTION_MARKER, Role, SHIPMENT_MAX, STANDBY, Step, Timer, Wal,
-    send_response,
+    requires_seal, send_response,
     settings::{FailoverMode, PRIMARY, Standby, StandbyReads},
 };
 use crate::{base::ids::Lsn, engine::observe::work::Work, protocols::prelude::*};
@@ -25,6 +25,12 @@ impl Wal {
     pub(super) fn has_standby(&self, ctx: &Ctx<'_>) -> bool {
         let is_primary = matches!(self.role, Role::Primary | Role::AwaitingLease);
         is_primary && ctx.config().standby != Standby::Absent
+    }
+
+    /// Returns how much of the log synced up to `synced_lsn` may be shipped, acknowledged to the
+    /// primary, or read at the standby.
+    pub(super) fn exposed_lsn(&self, synced_lsn: Lsn, ctx: &mut Ctx<'_>) -> Lsn {
+        if requires_seal(ctx) { self.sealed_lsn } else { synced_lsn }
     }
 
     /// Ships the unacknowledged changes up to an LSN.
@@ -42,10 +48,11 @@ impl Wal {
     pub(super) fn on_ship_timer(&mut self, ctx: &mut Ctx<'_>) {
         ctx.set_timer(ctx.config().ship_interval, Timer::Ship);
         ctx.overtake();
-        self.ship(self.journal.synced(), ctx);
+        let exposed_lsn = self.exposed_lsn(self.journal.synced(), ctx);
+        self.ship(exposed_lsn, ctx);
     }
 
-    /// Appends the shipped changes that continue the standby's log, and acknowledges its synced
+    /// Appends the shipped changes that continue the standby's log, and acknowledges its durable
     /// LSN.
     pub(super) fn on_ship(&mut self, from: NodeId, batch: LogBatch, ctx: &mut Ctx<'_>) {
         ctx.overtake(); // Reset the timeout before granting the lease.
@@ -63,13 +70,14 @@ impl Wal {
                 self.log(change, ctx);
             }
         }
-        if self.journal.last() > self.journal.synced() {
+        if self.journal.last() > self.exposed_lsn(self.journal.synced(), ctx) {
             self.request_force(ctx);
         }
-        ctx.send(from, Message::Shipped(self.journal.synced(), batch.sent));
+        let exposed_lsn = self.exposed_lsn(self.journal.synced(), ctx);
+        ctx.send(from, Message::Shipped(exposed_lsn, batch.sent));
     }
 
-    /// Reports the standby's newly synced changes to the checkers as applied, and acknowledges them
+    /// Reports the standby's newly durable changes to the checkers as applied, and acknowledges them
     /// to the primary.
     pub(super) fn acknowledge_synced(&mut self, last_lsn: Lsn, ctx: &mut Ctx<'_>) {
         for lsn in self.standby_lsn.0 + 1..=last_lsn.0 {
@@ -78,7 +86,7 @@ impl Wal {
         self.standby_lsn = self.standby_lsn.max(last_lsn);
         ctx.send(PRIMARY, Message::Shipped(last_lsn, Time::ZERO));
         if self.journal.last() > last_lsn {
-            self.request_force(ctx);
+            self.force_again(ctx);
         }
     }
 
@@ -111,12 +119,12 @@ impl Wal {
         self.role == Role::Standby && ctx.config().standby_reads == StandbyReads::Served
     }
 
-    /// Serves a synced value, or redirects if it is unsynced or the client has seen a later LSN.
+    /// Serves a durable value, or redirects if it is not yet durable or the client has seen a later LSN.
     pub(super) fn read_on_standby(&self, op: OpId, key: u32, ctx: &mut Ctx<'_>) {
         let (lsn, value) = self.lookup(key, ctx);
-        let synced = self.journal.synced();
-        if lsn > synced
-            || (ctx.session_token(op) > u64::from(synced.0) && ctx.step(Step::CheckSession))
+        let exposed_lsn = self.exposed_lsn(self.journal.synced(), ctx);
+        if lsn > exposed_lsn
+            || (ctx.session_token(op) > u64::from(exposed_lsn.0) && ctx.step(Step::CheckSession))
         {
             return self.redirect(op, ctx);
         }
@@ -155,6 +163,9 @@ impl Wal {
         ctx.sync_file(Step::ForceBeforeAcknowledge, self.journal.file());
         ctx.emit(Fact::Synced(u64::from(last_lsn.0)));
         self.journal.note_synced(last_lsn);
+        if requires_seal(ctx) && self.sealed_lsn < last_lsn {
+            self.seal_before_serving(ctx);
+        }
         ctx.create_file(PROMOTION_MARKER);
         ctx.sync_directory(Step::SyncSuccession);
         self.emit_recovered(ctx);
