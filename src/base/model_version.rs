@@ -230,8 +230,10 @@ corrections! {
         DelayedJoinIgnoredInOutage,
         /// A primary refuses a session token of its own term beyond its log, instead of deferring it.
         LostTokenRefused,
-        /// With `seal: BeforeAcknowledge`, recovery, a takeover and log shipping also wait for a seal.
+        /// With `seal: BeforeAcknowledge`, recovery, a takeover and shipping wait for a seal too.
         SealedBeforeExposed,
+        /// `Wal` reports a sync of its log before it writes a page or a segment that relies on it.
+        SyncReportedAtOnce,
 
         // The built-in SQL engine
 

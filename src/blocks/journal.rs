@@ -167,8 +167,23 @@ impl Journal {
     /// Starts a new segment. The handler's later effects wait until both segments and the directory
     /// are synced.
     pub fn rotate<P: Protocol>(&mut self, steps: Steps<P::Step>, ctx: &mut Ctx<'_, P>) {
+        self.end_segment(steps, ctx);
+        self.begin_next_segment(steps, ctx);
+    }
+
+    /// Syncs the active segment, which is the first half of a rotation.
+    pub(crate) fn end_segment<P: Protocol>(&mut self, steps: Steps<P::Step>, ctx: &mut Ctx<'_, P>) {
         ctx.sync_file(steps.content, self.file());
         self.note_synced(self.last);
+    }
+
+    /// Completes a rotation.
+    pub(crate) fn begin_next_segment<P: Protocol>(
+        &mut self,
+        steps: Steps<P::Step>,
+        ctx: &mut Ctx<'_, P>,
+    ) {
+        assert_eq!(self.synced, self.last, "the active segment must be synced");
         let (number, _) = self.segments.last().expect("a journal that is open has a segment");
         self.begin_segment(number + 1, steps, ctx);
     }

@@ -93,7 +93,7 @@ const PAGES_MAX: u32 = 1 << 16;
 /// The maximum number of changes shipped in one message.
 const SHIPMENT_MAX: usize = 64;
 
-/// How often `EachCommit` retries a seal on a full disk. Group commit is paced by its syncs.
+/// How often a node retries a seal on a full disk.
 const SEAL_RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Disk completions, which a node sends to itself, and log-shipping messages.
@@ -105,7 +105,7 @@ pub enum Message {
     PagesSynced,
     /// Ships changes to the standby. Also serves as a heartbeat.
     Ship(LogBatch),
-    /// Acknowledges the standby's synced LSN. The time is either the acknowledged batch's send
+    /// Acknowledges the standby's durable LSN. The time is either the acknowledged batch's send
     /// time, which renews the primary's lease, or zero.
     Shipped(Lsn, Time),
     /// Informs the old primary that the standby has been promoted.
@@ -231,7 +231,7 @@ pub struct Wal {
     checkpoint_progress: Option<CheckpointProgress>,
     /// Changes that the standby may not have, oldest first.
     unacked_changes: Table<Lsn, Change>,
-    /// The highest LSN known to be synced on the standby.
+    /// The highest LSN known to be durable on the standby.
     standby_lsn: Lsn,
     lease_expiry: Time,
 }
@@ -433,7 +433,9 @@ impl Wal {
 
     fn log(&mut self, change: Change, ctx: &mut Ctx<'_>) -> Lsn {
         if self.journal.segment_bytes() >= ctx.config().segment_bytes {
-            self.journal.rotate(JOURNAL_STEPS, ctx);
+            self.journal.end_segment(JOURNAL_STEPS, ctx);
+            self.report_blocking_sync(ctx);
+            self.journal.begin_next_segment(JOURNAL_STEPS, ctx);
             ctx.emit(Fact::Synced(u64::from(self.journal.last().0)));
         }
         let Change { key, value } = change;
@@ -447,6 +449,14 @@ impl Wal {
             }
         }
         lsn
+    }
+
+    /// Reports a sync of the whole log before the handler writes anything that relies on it. If a
+    /// crash came between that write and the report, a justified refusal would look like an error.
+    fn report_blocking_sync(&self, ctx: &mut Ctx<'_>) {
+        if ctx.has(Correction::SyncReportedAtOnce) {
+            ctx.emit(Fact::Synced(u64::from(self.journal.last().0)));
+        }
     }
 
     /// Applies a change in memory, both in normal operation and during recovery.
@@ -565,7 +575,7 @@ impl Wal {
         ctx.emit(Fact::Synced(u64::from(last_lsn.0)));
         let exposed_lsn = self.exposed_lsn(last_lsn, ctx);
         match self.role {
-            Role::Standby => self.acknowledge_synced(exposed_lsn, ctx),
+            Role::Standby => self.acknowledge_durable(exposed_lsn, ctx),
             _ => self.ship(exposed_lsn, ctx),
         }
         self.send_committed_responses(ctx);
@@ -578,8 +588,10 @@ impl Wal {
 
     /// Follows a force that has left changes unsynced or unsealed.
     fn force_again(&mut self, ctx: &mut Ctx<'_>) {
-        // Such a force completes within this handler, so without space it would repeat forever.
-        if ctx.config().acknowledge == Acknowledge::EachCommit && !ctx.has_room() {
+        // Without space for a seal, forces would repeat forever. With `EachCommit` they would also
+        // recurse, so that case is paced in every model version.
+        let is_paced = requires_seal(ctx) || ctx.config().acknowledge == Acknowledge::EachCommit;
+        if is_paced && !ctx.has_room() {
             ctx.set_timer(SEAL_RETRY_INTERVAL, Timer::Force);
         } else {
             self.request_force(ctx);
@@ -612,8 +624,8 @@ impl Wal {
     }
 }
 
-/// Returns whether a change must be sealed before the node exposes it in any way. Until then, bit rot
-/// and a restart can remove the change without an error.
+/// Returns whether a change must be sealed before the node exposes it in any way. Until then, bit
+/// rot and a restart can remove the change without an error.
 fn requires_seal(ctx: &mut Ctx<'_>) -> bool {
     ctx.config().seal == SealPolicy::BeforeAcknowledge && ctx.has(Correction::SealedBeforeExposed)
 }

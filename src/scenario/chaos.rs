@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     base::{
-        model_version::Correction,
+        model_version::{Correction, ModelVersion},
         settings::{Bounds, Described as _},
         text::{decode::decode_parsed, source::PathError},
     },
@@ -254,6 +254,13 @@ fn extend_quiet_tail(setup: &mut RunSetup) {
     }
 }
 
+/// Returns whether a fault voids a property of `Wal` in an earlier model version. The declared
+/// guarantees describe only the current one, and a saved run must keep the faults that it drew.
+fn is_voided_in_version(version: ModelVersion, fault: &str, property: &str) -> bool {
+    let exceptions = [("Rots", "shipping.order"), (ROT_WITH_FULL_DISK, "recovery.idempotent")];
+    !version.has(Correction::SealedBeforeExposed) && exceptions.contains(&(fault, property))
+}
+
 /// Returns whether a kind is drawn unless the scenario says otherwise. `earlier` has the kinds
 /// before it that are drawn.
 fn is_drawn_by_default(
@@ -270,7 +277,10 @@ fn is_drawn_by_default(
         checked().filter(|name| properties.contains(name)).count()
     };
     let has_no_exception = |fault: &str| guaranteed(&[fault]) == guaranteed(&[]);
-    let is_tolerated = |fault: &str| guaranteed(&[fault]) == checked().count().max(1);
+    let is_tolerated = |fault: &str| {
+        let is_voided = |property| is_voided_in_version(setup.script.version, fault, property);
+        guaranteed(&[fault]) == checked().count().max(1) && !checked().any(is_voided)
+    };
     let uses_disk = !is_built_in || has_disk(protocol);
     let has_files = is_built_in && has_raw_files(protocol);
     match kind {
@@ -292,13 +302,9 @@ fn is_drawn_by_default(
             uses_disk && (!reads_as_new || is_tolerated(FAILED_SYNC_READ_AS_NEW))
         }
         FaultKind::FullDisk => {
-            // The guarantees describe the current version. Earlier ones keep the kinds that they drew.
-            let lacks_correction = !setup.script.version.has(Correction::SealedBeforeExposed)
-                && checked().any(|property| property == "recovery.idempotent");
-            let is_tolerated_with_rot = is_tolerated(ROT_WITH_FULL_DISK) && !lacks_correction;
             has_files
                 && is_tolerated("Full")
-                && (!earlier.contains(&FaultKind::Rot) || is_tolerated_with_rot)
+                && (!earlier.contains(&FaultKind::Rot) || is_tolerated(ROT_WITH_FULL_DISK))
         }
         FaultKind::Rot => has_files && is_tolerated("Rots"),
         FaultKind::Misdirection => has_files && is_tolerated("Misdirects"),

@@ -141,7 +141,12 @@ fn chaos_injects_only_the_fault_classes_that_a_protocol_claims_to_tolerate() {
     // Bit rot voids `progress`, which only the second swarm checks.
     assert!(installed("wal/swarm", &[]).contains("rot"));
     assert!(!installed("wal/swarm_standby", &[]).contains("rot"));
-    // Up to version 4, bit rot on a full disk voided `recovery.idempotent`.
+    // Up to version 4, bit rot voided `shipping.order`, and on a full disk `recovery.idempotent`.
+    let shipping = |version| {
+        [("protocol.standby", "Synchronous"), ("checks", "[Shipping]"), ("version", version)]
+    };
+    assert!(installed("wal/swarm", &shipping("5")).contains("rot"));
+    assert!(!installed("wal/swarm", &shipping("4")).contains("rot"));
     assert!(installed("wal/swarm", &[]).contains("full_disk"));
     assert!(!installed("wal/swarm", &[("version", "4")]).contains("full_disk"));
     assert!(installed("quorum/swarm", &[]).contains("jump_clock"));

@@ -1,6 +1,6 @@
-//! With `seal: BeforeAcknowledge`, bit rot removes no change that a node has exposed.
+//! The write-ahead log's seals: recovery detects bit rot in a change that a node has exposed.
 //!
-//! Each guarantee has a control in model version 4, where only responses to clients wait for a seal.
+//! The controls run in model version 4, which lacks these corrections.
 
 use crate::amount::amount;
 use crate::pattern::{check_seeds, is_violated, plan, scenario, violates};
@@ -10,6 +10,7 @@ use splitbrain::{
         events::{facts::Fact, signal::SignalKind},
         observe::trace::Recording,
     },
+    scenario::run::Run,
 };
 
 /// Writes are rare, so that bit rot often hits a log whose only change is its unsealed tail.
@@ -33,7 +34,7 @@ const SHORT_LOG_WITH_FAILOVER: &str = r#"Scenario(
         (id: "rot", when: Times(count: (1, 3), within: ("0s", "300ms")), do: BadDisk(node: Any, how: Rots())),
     ],
     budget: Unlimited,
-    checks: [Recovery, Linearizable],
+    checks: [Recovery, Shipping, Linearizable],
     run: (for: "600ms", quiet_tail: "250ms"),
 )"#;
 
@@ -54,6 +55,25 @@ const UNSEALED_READ_ON_A_FULL_DISK: &str = r#"Scenario(
     run: (for: "300ms"),
 )"#;
 
+const CRASH_IN_A_ROTATION: &str = r#"Scenario(
+    title: "bit rot in a full segment, and a crash before the next one is complete",
+    protocol: Wal(acknowledge: Group(window: "40ms"), checkpoint: Never, segment_bytes: 512),
+    network: (latency: Fixed("1ms")),
+    disk: (force: Fixed("1ms")),
+    workload: Registers(clients: 12, think: "0s", keys: 4, reads: "0%", until: "10ms"),
+    patience: "60ms",
+    faults: [
+        (id: "rot", when: At("3500us"), do: BadDisk(node: Node("p"), how: Rots(file: "log", sector: 0))),
+        (id: "crash", when: At("4500us"), do: Crash(node: Node("p"), down: "1ms", cut: Boundary)),
+    ],
+    checks: [Recovery],
+    run: (for: "100ms"),
+)"#;
+
+fn has_refusal(run: &Run) -> bool {
+    run.signals.iter().any(|signal| matches!(signal.what, SignalKind::Stated(_, Fact::Refuses(_))))
+}
+
 #[test]
 fn recovery_waits_for_space_to_seal_its_tail() {
     for (path, seed) in
@@ -67,9 +87,7 @@ fn recovery_waits_for_space_to_seal_its_tail() {
 
         let corrected = run_in("5");
         assert!(!corrected.judgements.iter().any(is_violated), "{:?}", corrected.judgements);
-        let is_refusal =
-            |what: &SignalKind| matches!(what, SignalKind::Stated(_, Fact::Refuses(_)));
-        assert!(corrected.signals.iter().any(|signal| is_refusal(&signal.what)), "{path}");
+        assert!(has_refusal(&corrected), "{path}");
     }
 }
 
@@ -88,6 +106,16 @@ fn a_promoted_standby_keeps_every_exposed_change_under_random_faults() {
 }
 
 #[test]
+fn a_sealing_standby_makes_progress_under_random_faults() {
+    let seeds = amount(30, 500);
+    for acknowledge in [r#"Group(window: "0s")"#, "EachCommit"] {
+        let overrides =
+            [("protocol.acknowledge", acknowledge), ("protocol.seal", "BeforeAcknowledge")];
+        check_seeds(&scenario("wal/swarm_standby", &overrides), seeds);
+    }
+}
+
+#[test]
 fn a_read_under_each_commit_waits_until_there_is_space_for_its_seal() {
     let plan = plan("full_disk", UNSEALED_READ_ON_A_FULL_DISK, &[]);
     let run = plan.runner().run(Seed(1), Recording::Full);
@@ -96,4 +124,17 @@ fn a_read_under_each_commit_waits_until_there_is_space_for_its_seal() {
     let full_disk = run.rules.iter().find(|rule| rule.id == "full").expect("the rule exists");
     assert!(full_disk.counts.effects > 10, "the seal must be retried: {:?}", full_disk.counts);
     assert!(run.waiting.is_empty(), "{:?}", run.waiting);
+}
+
+#[test]
+fn a_refusal_is_justified_by_the_sync_of_an_interrupted_rotation() {
+    let run_in = |version| {
+        let plan = plan("rotation", CRASH_IN_A_ROTATION, &[("version", version)]);
+        plan.runner().run(Seed(1), Recording::Full)
+    };
+    assert!(violates("recovery.refusal", &run_in("4").judgements));
+
+    let corrected = run_in("5");
+    assert!(has_refusal(&corrected));
+    assert!(!corrected.judgements.iter().any(is_violated), "{:?}", corrected.judgements);
 }

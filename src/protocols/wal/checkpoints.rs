@@ -52,13 +52,15 @@ impl Wal {
             ctx.sync_file_grouped(Step::SyncPages, PAGE_FILE);
             return ctx.send(ctx.me(), Message::PagesSynced);
         };
-        let page = self.pages.get_mut(&page_number).expect("a dirty page is in memory");
+        let page_lsn = self.pages.get(&page_number).expect("a dirty page is in memory").lsn;
         let last_lsn = self.journal.last();
-        let is_ahead = page.lsn > self.journal.synced();
+        let is_ahead = page_lsn > self.journal.synced();
         let must_sync_log = is_ahead && ctx.step(Step::LogBeforePage);
         if must_sync_log {
             ctx.sync_file(Step::LogBeforePage, self.journal.file());
+            self.report_blocking_sync(ctx);
         }
+        let page = self.pages.get_mut(&page_number).expect("a dirty page is in memory");
         page.flushed_lsn = page.lsn;
         ctx.write_file(PAGE_FILE, page_number * SECTOR_BYTES as u32, page.encode(page_number));
         ctx.set_timer(ctx.config().page_pause, Timer::WritePage);

@@ -59,14 +59,15 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             ),
         ),
         (
-            |_| true,
-            Exception::with(
-                &["Rots"],
-                &["shipping.order"],
-                "Recovery cannot distinguish bit rot at the end of the log from a torn write, and \
-                 truncates the log there.",
-                &["wal/rot_at_the_end_looks_like_a_torn_tail@1"],
-            ),
+            |config| config.seal != SealPolicy::BeforeAcknowledge,
+            Exception {
+                breaks: &["shipping.order"],
+                settings: "seal: Never or WhenIdle(…)",
+                faults: &["Rots"],
+                why: "Recovery cannot distinguish bit rot at the end of the log from a torn write, \
+                      and truncates the log there.",
+                shown: ViolationEvidence::By(&["wal/rot_at_the_end_looks_like_a_torn_tail@1"]),
+            },
         ),
         (
             |config| config.seal != SealPolicy::BeforeAcknowledge,

@@ -84,7 +84,7 @@ impl Wal {
     }
 
     /// Seals the synced log, and makes the handler's later effects wait for that. If the seal needs
-    /// space on a full disk, the node stops until there is some.
+    /// space on a full disk, the node crashes, and restarts when there is some.
     pub(super) fn seal_before_serving(&mut self, ctx: &mut Ctx<'_>) {
         self.journal.seal(ctx);
         ctx.sync_file(Step::ForceBeforeAcknowledge, self.journal.file());

@@ -71,7 +71,7 @@ crate::settings! {
         /// Marks the last batch as synced, with an empty log record, after this much idle time.
         WhenIdle(Duration),
         /// Before acknowledging or shipping a batch, syncs an empty log record that marks the batch
-        /// as synced. Recovery and a takeover do the same, so they wait for space on a full disk.
+        /// as synced. Recovery and a takeover do the same, and stay down while the disk is full.
         BeforeAcknowledge,
     }
 
@@ -103,7 +103,7 @@ crate::settings! {
     pub enum StandbyReads {
         /// Only the node that serves writes answers reads.
         Refused,
-        /// The standby serves reads from its synced log, which may be stale. It redirects a client
+        /// The standby serves reads from its durable log, which may be stale. It redirects a client
         /// that has seen a later LSN to the primary.
         Served,
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   primary   Ship(changes, sent) ──▶ standby: resets its `silence` timer, logs, forces
-//!             lease until sent + lease ◀── Shipped(synced, sent)
+//!             lease until sent + lease ◀── Shipped(durable, sent)
 //!   timeout                            ──▶ ● log ──▶ ● promotion marker ──▶ serves
 //!             steps down ◀── Succeeded ── in reply to every later Ship
 //! ```
@@ -10,6 +10,8 @@
 //! The primary measures its lease from sending a message, and the standby measures its timeout from
 //! receiving it. The lease therefore expires first, whatever the message delay. There is no third
 //! node as an arbiter, because that would be a consensus protocol.
+//!
+//! A change is durable once it is synced, and with `seal: BeforeAcknowledge` also sealed.
 //!
 //! After Gray & Reuter (1993), section 12.6; Gray & Cheriton (1989) for the lease.
 
@@ -77,9 +79,9 @@ impl Wal {
         ctx.send(from, Message::Shipped(exposed_lsn, batch.sent));
     }
 
-    /// Reports the standby's newly durable changes to the checkers as applied, and acknowledges them
-    /// to the primary.
-    pub(super) fn acknowledge_synced(&mut self, last_lsn: Lsn, ctx: &mut Ctx<'_>) {
+    /// Reports the standby's newly durable changes to the checkers as applied, and acknowledges
+    /// them to the primary.
+    pub(super) fn acknowledge_durable(&mut self, last_lsn: Lsn, ctx: &mut Ctx<'_>) {
         for lsn in self.standby_lsn.0 + 1..=last_lsn.0 {
             ctx.emit(Fact::Applied(u64::from(lsn)));
         }
@@ -119,7 +121,7 @@ impl Wal {
         self.role == Role::Standby && ctx.config().standby_reads == StandbyReads::Served
     }
 
-    /// Serves a durable value, or redirects if it is not yet durable or the client has seen a later LSN.
+    /// Serves a value if it is durable and the client has seen no later LSN. Otherwise redirects.
     pub(super) fn read_on_standby(&self, op: OpId, key: u32, ctx: &mut Ctx<'_>) {
         let (lsn, value) = self.lookup(key, ctx);
         let exposed_lsn = self.exposed_lsn(self.journal.synced(), ctx);

@@ -162,6 +162,7 @@ fn a_page_follows_the_log_and_the_checkpoint_follows_the_pages() {
     bench.request("p", OP, WRITE);
     let expected = [
         sync("LogBeforePage", "log.1"),
+        SYNCED,
         file("writes 512 bytes to pages at 0"),
         SYNCED,
         BenchEffect::Reply(OP, Answer::Done),
@@ -199,12 +200,13 @@ fn a_full_segment_is_synced_before_rotation_and_removed_by_the_checkpoint() {
     let effects = visible(bench.request("p", OpId(11), WRITE));
     let expected = [
         sync("ForceBeforeAcknowledge", "log.1"),
+        BenchEffect::State(Fact::Synced(10)),
         file("creates log.2"),
         file("writes 32 bytes to log.2 at 0"),
         sync("ForceBeforeAcknowledge", "log.2"),
         sync("SyncNames", "the names"),
     ];
-    assert_eq!(effects[..5], expected);
+    assert_eq!(effects[..6], expected);
     bench.timer("p", Timer::Checkpoint);
     bench.timer("p", Timer::WritePage);
     let effects = visible(bench.message("p", "p", Message::PagesSynced));
