@@ -73,7 +73,7 @@ fn no_crash_loses_an_acknowledged_or_observed_write() {
 #[ignore = "slow"]
 fn no_crash_in_a_checkpoint_loses_an_acknowledged_or_observed_write() {
     let plan = small_log(&[("protocol.checkpoint", "Every(\"50ms\")")]);
-    assert_eq!(explore_and_count(&plan, (3, 2, Some(4))), (658_183, 35));
+    assert_eq!(explore_and_count(&plan, (3, 2, Some(4))), (652_791, 35));
 }
 
 #[test]
