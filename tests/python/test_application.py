@@ -101,10 +101,15 @@ class Launcher(unittest.TestCase):
             self.assertEqual((runner.runs(), runner.mapper()), (3, "django"))
 
     def test_a_failure_without_a_report_is_no_verdict(self) -> None:
-        report = json.dumps({"type": "race"})
+        report = json.dumps({"type": "race", "findings": [{"severity": "error"}]})
         codes = [(1, report), (3, report), (5, ""), (1, ""), (3, "not JSON"), (0, "")]
         kinds = [command.Result.of(code, output, "").failure_kind() for code, output in codes]
         self.assertEqual(kinds, ["violation", "inconclusive", "nondeterminism", *["error"] * 3])
+
+    def test_a_failed_search_without_a_failing_finding_is_no_violation(self) -> None:
+        for found in ([], [{"severity": "warning"}]):
+            report = json.dumps({"type": "race", "findings": found})
+            self.assertEqual(command.Result.of(1, report, "").failure_kind(), "error")
 
     def test_a_mistake_is_told_without_its_position_in_the_scenario(self) -> None:
         mistake = {

@@ -61,6 +61,9 @@ class Result:
     def failure_kind(self) -> FailureKind:
         if self.code == 5:
             return "nondeterminism"
+        # A program that hangs or is killed also gives the code 1.
+        if self.code == 1 and self.races and not any(map(reports.has_failed, self.races)):
+            return "error"
         if self.has_report and self.code in (1, 3):
             return "violation" if self.code == 1 else "inconclusive"
         return "error"

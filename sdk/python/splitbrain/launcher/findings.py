@@ -13,7 +13,7 @@ from pathlib import Path
 from .command import Result, join
 from .exchange import MapperName, Runner, setting
 from .repairs import repair_of
-from .reports import Finding, Race
+from .reports import Finding, Race, has_failed
 
 _WIDTH = 100
 _LABEL_WIDTH = 10
@@ -144,8 +144,7 @@ class Wording:
         return join(stderr, *self._findings(report), "\n".join(lines))
 
     def _doubts(self, report: Race) -> list[str]:
-        has_failed = any(one["severity"] == "error" for one in report["findings"])
-        label = "unknown" if has_failed else "undecided"
+        label = "unknown" if has_failed(report) else "undecided"
         doubts = [_paragraph(label, doubt) for doubt in report["doubts"][:_LISTED_MAX]]
         if doubts and self.lost_threads:
             text = (

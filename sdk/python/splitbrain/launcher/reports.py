@@ -137,3 +137,7 @@ class Race(_Caveats):
     raised: list[str]
     doubts: list[str]
     remarks: list[str]
+
+
+def has_failed(race: Race) -> bool:
+    return any(finding["severity"] == "error" for finding in race["findings"])

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import signal
 import socket
 from collections.abc import Mapping
 from typing import TypedDict
@@ -69,6 +70,8 @@ class Channel:
 
 
 def serve(connection: wire.Wire) -> None:
+    # SIGTERM makes an overdue fork write its stack. It is killed as soon as this process ends.
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
     channels: dict[int, Channel] = {}
     for event in connection:
         kind = event["on"]
