@@ -61,7 +61,7 @@ class Result:
     def failure_kind(self) -> FailureKind:
         if self.code == 5:
             return "nondeterminism"
-        # A program that hangs or is killed also gives the code 1.
+        # A program that does not reply in time also gives the code 1.
         if self.code == 1 and self.races and not any(map(reports.has_failed, self.races)):
             return "error"
         if self.has_report and self.code in (1, 3):

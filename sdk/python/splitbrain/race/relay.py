@@ -70,7 +70,8 @@ class Channel:
 
 
 def serve(connection: wire.Wire) -> None:
-    # SIGTERM makes an overdue fork write its stack. It is killed as soon as this process ends.
+    # An overdue fork writes its stack on SIGTERM. If this process ended, the fork could be
+    # killed before that.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     channels: dict[int, Channel] = {}
     for event in connection:
