@@ -8,6 +8,7 @@
 //! columns, in every serial order, and the order decides the same values. A state next to
 //! a limit never does: a check before an atomic decrement oversells only at the last item. Nor does
 //! any state if the group's schedules have read an intermediate value, which a limit may test.
+//! A state in which a mask could hide a change does not stand for one in which it cannot.
 
 use super::{
     Case, Participant, Search, Stage,
@@ -85,10 +86,10 @@ impl Precedents {
         precedents.filter(|precedent| precedent.group.has_schedules_of(group))
     }
 
-    /// Returns whether the serial orders of a group's precedent take these paths.
+    /// Returns whether the serial orders of a group's precedent cover these paths.
     fn has_paths(&self, group: &Group, paths: &[Paths]) -> bool {
         let mut known = self.like(group).filter_map(|precedent| precedent.orders.as_ref());
-        known.any(|orders| orders.paths == paths)
+        known.any(|orders| orders.paths.iter().zip(paths).all(|(own, other)| own.covers(other)))
     }
 
     /// Returns whether a race of a group's precedent has changed a read on which its serial orders agree.

@@ -180,6 +180,31 @@ fn later_states_are_tried_if_a_race_has_read_an_intermediate_value() {
     assert_eq!(report["findings"][0]["schedule"], "2/3,1@app.other:1:1", "{report}");
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_later_state_is_tried_if_only_there_a_generated_value_shows_its_loss() {
+    // A crash loses the update only once there is an order. After an earlier `act`, both the kept
+    // and the lost value are generated, and so compare as equal.
+    for (name, column, value) in [
+        ("null", "timestamptz", "now()"),
+        ("time", "timestamptz DEFAULT '2020-01-01'", "now()"),
+        ("token", "uuid DEFAULT '00000000-0000-0000-0000-000000000000'", "gen_random_uuid()"),
+    ] {
+        let schema = format!(
+            "CREATE TABLE stock (id int PRIMARY KEY, stamp {column}); INSERT INTO stock VALUES (1);
+            CREATE TABLE orders (k int);"
+        );
+        let handlers = format!(
+            r#"(on: Request("act"), do: [Sql("DELETE FROM orders WHERE k = $k"),
+                Sql("UPDATE stock SET stamp = {value}")]),
+            (on: Request("other"), do: [Sql("INSERT INTO orders VALUES ($k)")])"#
+        );
+        let model = Model { schema: &schema, handlers: &handlers, more: "race: (crashes: Fail)," };
+        let (found, _) = subjects(&model.save(&format!("stamp_{name}")));
+        assert!(found.contains(r#""error" "all_or_nothing" "stock.stamp""#), "{name}: {found:?}");
+    }
+}
+
 /// Returns a handler of up to four steps, which may be in a transaction, and then begin with a lock.
 fn generated_handler(number: u64, name: &str) -> String {
     let draw =

@@ -20,12 +20,22 @@ use std::collections::BTreeSet;
 const DISTINCT_ROWS_MAX: u64 = 2;
 
 /// What the racing executions of a run did, without its values.
-#[derive(PartialEq, Eq)]
 pub(crate) struct Paths {
     executions: Vec<Path>,
     /// Sorted, because the keys of the rows are values too.
     rows: Vec<RowPath>,
     effects: Vec<&'static str>,
+    unmaskable: BTreeSet<UnmaskableChange>,
+}
+
+impl Paths {
+    /// Returns whether the other run does the same, and has no change that a mask could hide only here.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.executions == other.executions
+            && self.rows == other.rows
+            && self.effects == other.effects
+            && self.unmaskable.is_superset(&other.unmaskable)
+    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -57,6 +67,32 @@ struct Change {
     is_insertion: bool,
     is_deletion: bool,
     columns: BTreeSet<String>,
+}
+
+/// A change from or to NULL or the value of the run's start. Its loss shows even in a generated
+/// column, where any other two values may compare as equal.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UnmaskableChange {
+    /// The number of accesses that the racing executions had begun before its commit.
+    position: usize,
+    table: &'static str,
+    column: String,
+}
+
+/// Lists the columns in which the write at an index makes an [`UnmaskableChange`].
+fn unmaskable_columns(row: &WrittenRow, index: usize) -> Vec<&String> {
+    let (Some(before), Some(after)) = (row.before(index), &row.writes[index].values) else {
+        return Vec::new();
+    };
+    let mut columns = Vec::new();
+    for column in before.keys().chain(after.keys()) {
+        let (old, new) = (before.get(column), after.get(column));
+        let first = row.first.as_ref().and_then(|values| values.get(column));
+        if old != new && (old.is_none() || new.is_none() || old == first || new == first) {
+            columns.push(column);
+        }
+    }
+    columns
 }
 
 fn changes_since(row: &WrittenRow, start: Time, racers: &[&Execution]) -> Vec<Change> {
@@ -140,7 +176,30 @@ impl Outcome {
         }
         rows.order();
         let effects = self.effects.iter().filter(|effect| start <= effect.signal.at);
-        Paths { executions, rows, effects: effects.map(|effect| effect.name).collect() }
+        let effects = effects.map(|effect| effect.name).collect();
+        Paths { executions, rows, effects, unmaskable: self.unmaskable_changes(start) }
+    }
+
+    fn unmaskable_changes(&self, start: Time) -> BTreeSet<UnmaskableChange> {
+        let mut access_starts = Vec::new();
+        for (index, execution) in self.executions.iter().enumerate() {
+            if execution.racer.is_some() {
+                access_starts.extend(self.accesses_of(index).map(|access| access.started_at));
+            }
+        }
+        access_starts.order();
+
+        let mut changes = BTreeSet::new();
+        for ((table, _), row) in &self.rows {
+            let writes = row.writes.iter().enumerate().filter(|(_, it)| start <= it.signal.at);
+            for (index, write) in writes {
+                let position = access_starts.partition_point(|at| *at < write.signal.at);
+                for column in unmaskable_columns(row, index) {
+                    changes.insert(UnmaskableChange { position, table, column: column.clone() });
+                }
+            }
+        }
+        changes
     }
 
     fn path_of(&self, index: usize, variation: &Variation) -> Path {
