@@ -15,9 +15,9 @@
 //! legitimately miss a write that its replica had not yet received.
 //!
 //! Limits: values should be unique. One that is written again after its deletion counts as new. If
-//! it was written more often than a replica deleted it, that replica may have missed the write that
-//! survives, and the verdict is unknown. A replica that is down at the end, or that the quiet tail
-//! did not repair, may retain deleted values.
+//! it was written more often than a replica deleted it in one incarnation, that replica may have missed
+//! the write that survives, and the verdict is unknown. A replica that is down at the end, or that the
+//! quiet tail did not repair, may retain deleted values.
 
 use crate::{
     base::{ids::EventId, table::PagedMap},
@@ -62,6 +62,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
                 faults,
                 registers: held,
                 deleted,
+                crashes: Table::new(),
                 writes,
             }))
         })
@@ -73,8 +74,14 @@ const DEADLINES: &[Deadline] = &[Deadline::after(STAYS_DELETED, |signal| {
     Some((node, key.into()))
 })];
 
-/// A key, a value, and the checker event in which a replica deleted that value.
-type Deletion = (u32, i64, Signal);
+/// A replica's deletion of a value.
+struct Deletion {
+    key: u32,
+    value: i64,
+    /// The replica, and the number of its earlier crashes.
+    incarnation: (NodeId, u32),
+    signal: Signal,
+}
 
 struct NoResurrection {
     grace: GracePeriod,
@@ -82,6 +89,7 @@ struct NoResurrection {
     faults: FaultStatus,
     registers: RegisterTracker,
     deleted: Vec<Deletion>,
+    crashes: Table<NodeId, u32>,
     /// Each write's key, value and completion. The completion is `None` while it may still take
     /// effect.
     writes: Table<OpId, (u32, i64, Option<Signal>)>,
@@ -100,6 +108,7 @@ impl Checker for NoResurrection {
         self.faults = FaultStatus::default();
         self.registers.reset();
         self.deleted.clear();
+        self.crashes.clear();
         self.writes.clear();
     }
 
@@ -107,10 +116,12 @@ impl Checker for NoResurrection {
         self.faults.on_signal(signal);
         match signal.what {
             SignalKind::Stated(node, Fact::Lacks { key }) => {
-                let deletion =
-                    self.registers.of(node, key).iter().map(|(value, _)| (key, *value, *signal));
-                self.deleted.extend(deletion);
+                let incarnation = (node, self.crashes.get(&node).copied().unwrap_or(0));
+                for &(value, _) in self.registers.of(node, key) {
+                    self.deleted.push(Deletion { key, value, incarnation, signal: *signal });
+                }
             }
+            SignalKind::Crashed(node) => *self.crashes.entry_or_default(node) += 1,
             SignalKind::Invoked(op, _, operation) => {
                 if let Some((key, value)) = written(operation) {
                     self.writes.insert(op, (key, value, None));
@@ -129,17 +140,15 @@ impl Checker for NoResurrection {
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {
         self.grace.finish(&self.faults, finish);
         let due_deletions =
-            || self.deleted.iter().filter(|(.., deletion)| self.grace.is_due(deletion.at));
+            || self.deleted.iter().filter(|deletion| self.grace.is_due(deletion.signal.at));
         let exercised = due_deletions().count() as u64;
         let last_writes = self.last_writes();
-        let is_final = |(key, value, deletion): &&Deletion| {
-            last_writes
-                .get(&(*key, *value))
-                .is_none_or(|last| *last < (deletion.at, deletion.event))
+        let is_final = |Deletion { key, value, signal, .. }: &&Deletion| {
+            last_writes.get(&(*key, *value)).is_none_or(|last| *last < (signal.at, signal.event))
         };
         let survivors: Vec<_> = due_deletions()
             .filter(is_final)
-            .filter(|(key, value, _)| self.holder(*key, *value).is_some())
+            .filter(|deletion| self.holder(deletion.key, deletion.value).is_some())
             .collect();
         let violation = self
             .first_unambiguous(&survivors)
@@ -148,7 +157,9 @@ impl Checker for NoResurrection {
         let note = pluralize(exercised, "value", "values") + " that had to stay deleted";
         let mut result =
             liveness_result(STAYS_DELETED, (&self.faults, finish), violation, (exercised, note));
-        if let (Verdict::Holds, Some((key, value, _))) = (&result.verdict, survivors.first()) {
+        if let (Verdict::Holds, Some(Deletion { key, value, .. })) =
+            (&result.verdict, survivors.first())
+        {
             result.verdict = Verdict::Unknown(format!(
                 "{value} is stored in key {key} after its deletion, but it was written more than \
                  once, so the deletion may have missed a write: write unique values"
@@ -214,6 +225,7 @@ impl NoResurrection {
     }
 
     /// Returns the first deletion whose replica has deleted the value once for each of its writes.
+    /// Each incarnation counts anew, because a crash can undo a deletion that the replica then repeats.
     fn first_unambiguous<'a>(&self, deletions: &[&'a Deletion]) -> Option<&'a Deletion> {
         if deletions.is_empty() {
             return None;
@@ -226,16 +238,15 @@ impl NoResurrection {
             *count += u64::from(!completion.is_some_and(is_refusal));
         }
 
-        let copy_of =
-            |(key, value, signal): &Deletion| (evidence::node_of(&signal.what), *key, *value);
+        let copy_of = |deletion: &Deletion| (deletion.incarnation, deletion.key, deletion.value);
         let mut deletion_counts = PagedMap::new();
         for deletion in &self.deleted {
             *deletion_counts.or_insert_with(copy_of(deletion), || 0_u64) += 1;
         }
 
         deletions.iter().copied().find(|deletion| {
-            let (key, value, _) = **deletion;
-            write_counts.get(&(key, value)) <= deletion_counts.get(&copy_of(deletion))
+            write_counts.get(&(deletion.key, deletion.value))
+                <= deletion_counts.get(&copy_of(deletion))
         })
     }
 
@@ -251,16 +262,17 @@ impl NoResurrection {
         })
     }
 
-    fn resurrection_witness(&self, &(key, value, deletion): &Deletion) -> Option<Witness> {
+    fn resurrection_witness(&self, deletion: &Deletion) -> Option<Witness> {
+        let Deletion { key, value, incarnation: (deleter, _), signal } = *deletion;
         let (holder, stored) = self.holder(key, value)?;
-        let deleter = self.catalog.node(evidence::node_of(&deletion.what)?);
+        let deleter = self.catalog.node(deleter);
         let message = format!(
             "{deleter} deleted {value} from key {key} at {} and no client wrote it again, but \
              {} stores it at the end of the run",
-            deletion.at,
+            signal.at,
             self.catalog.node(holder)
         );
-        Some(witness(message, &[deletion, stored]))
+        Some(witness(message, &[signal, stored]))
     }
 }
 
@@ -338,6 +350,35 @@ mod tests {
             "unknown",
         );
         illegal(STAYS_DELETED, &trace(2));
+    }
+
+    #[test]
+    fn a_deletion_that_is_repeated_after_a_crash_covers_no_further_write() {
+        let replayed =
+            SignalKind::Replayed(NodeId(P1), Fact::Holds { key: 5, value: 7, beside: 0 });
+        let trace = |second_value, crashed, restored| {
+            [
+                write(1, 7),
+                ack(1),
+                write(2, second_value),
+                ack(2),
+                stores_value(P1, 7),
+                deletes_value(P1),
+                crash(crashed),
+                boot(crashed),
+                restored,
+                deletes_value(P1),
+                HEALED,
+                stores_value(P1, 7),
+            ]
+        };
+        // The crash loses the deletion, or the write too.
+        for restored in [replayed, stores_value(P1, 7)] {
+            let signals = to_signals(&trace(7, P1, restored));
+            CheckCase::of("StaysDeleted").expect_verdict(STAYS_DELETED, &signals, "unknown");
+            illegal(STAYS_DELETED, &trace(8, P1, restored));
+        }
+        illegal(STAYS_DELETED, &trace(7, P2, stores_value(P1, 7)));
     }
 
     #[test]
