@@ -234,6 +234,8 @@ corrections! {
         SealedBeforeExposed,
         /// `Wal` reports a sync of its log before it writes a page or a segment that relies on it.
         SyncReportedAtOnce,
+        /// The timeout of an outbox relay doubles with each further takeover of the same rows.
+        TakeoverBacksOff,
 
         // The built-in SQL engine
 

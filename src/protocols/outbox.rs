@@ -278,6 +278,9 @@ pub struct Service {
     /// The id up to which rows have been deleted. Used for gap detection.
     pruned_through: u64,
     last_polled_at: Table<NodeId, Time>,
+    /// Keyed by the relay to which the rows were first assigned.
+    #[serde(skip_serializing_if = "Table::is_empty")]
+    backoffs: Table<NodeId, takeover::Backoff>,
 }
 
 /// A transaction that has not committed.
@@ -440,8 +443,11 @@ impl Protocol for Outbox {
         }
     }
 
-    fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare_in(crate::vocabulary::sentences::OUTBOX, events::OUTBOX)
+    fn declarations(config: &Config) -> Declarations {
+        Declarations {
+            heartbeat: config.heartbeat(),
+            ..crate::vocabulary::declare_in(crate::vocabulary::sentences::OUTBOX, events::OUTBOX)
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {
@@ -534,6 +540,7 @@ impl Service {
             gaps: Table::new(),
             pruned_through: 0,
             last_polled_at: Table::new(),
+            backoffs: Table::new(),
         }
     }
 

@@ -19,6 +19,7 @@ mod checks;
 mod deadlines;
 mod faults;
 mod follow_ups;
+mod heartbeat;
 mod interruptions;
 mod model;
 mod not_tried;
@@ -81,6 +82,7 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan, root: &SyntaxN
     checks::after_loading(registry, plan);
     checks::warn_of_unchecked_omissions(registry, plan, root);
     deadlines::after_loading(registry, plan);
+    heartbeat::after_loading(plan, root);
     model::after_loading(plan);
     let deploys = plan.catalog.architecture().into_iter().flat_map(|system| &system.deploys);
     for &(due, span) in deploys.filter(|(due, _)| Time::ZERO + *due >= plan.setup.end) {

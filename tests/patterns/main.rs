@@ -30,6 +30,7 @@ mod multi_master;
 mod objectives;
 mod outbox;
 mod outbox_ground_truth;
+mod outbox_takeover;
 #[path = "../common/pattern.rs"]
 mod pattern;
 mod primary_replica;

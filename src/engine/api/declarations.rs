@@ -18,6 +18,7 @@ use crate::{
             diagnostic::Diagnostic,
             source::{Span, SyntaxNode},
         },
+        time::Duration,
     },
     engine::{
         events::{
@@ -62,6 +63,18 @@ pub struct Declarations {
     pub(crate) attachment: Attachment,
     /// The nodes that must store each register, if the protocol replicates registers.
     pub(crate) placement: Option<Placement>,
+    pub(crate) heartbeat: Option<Heartbeat>,
+}
+
+/// The timing of a failure detector whose false suspicions need not violate any property.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Heartbeat {
+    pub(crate) interval: Duration,
+    pub(crate) timeout: Duration,
+    /// The name of the timeout in the protocol's settings.
+    pub(crate) setting: &'static str,
+    /// What a false suspicion causes.
+    pub(crate) consequence: &'static str,
 }
 
 /// A value that a protocol passes to the layers above the engine, which does not read it.

@@ -9,7 +9,7 @@ use crate::{
     base::{draws::name_hash, labels::Labels, order::Order as _, symbol::intern_list},
     engine::{
         api::{
-            declarations::{Attachment, Declarations, Describer},
+            declarations::{Attachment, Declarations, Describer, Heartbeat},
             protocol::{NodeSpec, Step, StepInfo},
         },
         events::{
@@ -62,6 +62,7 @@ pub struct Catalog {
     pub(crate) is_all_users_text: bool,
     /// Whether calls travel over TCP.
     pub(crate) uses_tcp: bool,
+    pub(crate) heartbeat: Option<Heartbeat>,
     pub(crate) attachment: Attachment,
     /// The nodes that must store each register, if that is known.
     pub(crate) placement: Option<Placement>,
@@ -103,6 +104,7 @@ impl Catalog {
             runs_program: false,
             is_all_users_text: false,
             uses_tcp: false,
+            heartbeat: None,
             attachment: Attachment::default(),
             placement: None,
             derived: &[],
@@ -181,6 +183,7 @@ impl Catalog {
             runs_program: declared.runs_program,
             is_all_users_text: declared.is_all_users_text,
             uses_tcp: declared.uses_tcp,
+            heartbeat: declared.heartbeat,
             attachment: declared.attachment,
             placement: declared.placement,
             derived: declared.derived,

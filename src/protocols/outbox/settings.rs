@@ -20,6 +20,7 @@ use crate::{
         broker::{self, GroupId, Partition, ProducerConfig, ProducerId, Producers, TopicId},
         dedup_cache::DedupWindow,
     },
+    engine::api::declarations::Heartbeat,
     protocols::prelude::*,
 };
 use serde::Deserialize;
@@ -40,7 +41,7 @@ crate::settings! {
         /// How outbox rows are divided among relays.
         pub share: RelayAssignment,
         /// How long a relay may go without polling before another relay takes over its rows. By
-        /// default there is no takeover.
+        /// default there is no takeover. It doubles with each further takeover of the same rows.
         pub takeover_after: Option<Duration>,
         /// Whether a relay waits for the broker's acknowledgement before advancing its cursor.
         pub wait_for: AckPolicy,
@@ -301,6 +302,19 @@ impl Config {
         ]);
         let broker_unused = self.broker.idle().into_iter().map(|idle| idle.inside("broker"));
         own.into_iter().chain(broker_unused).collect()
+    }
+
+    /// Returns the timing of the polls by which the database detects a failed relay.
+    pub(super) fn heartbeat(&self) -> Option<Heartbeat> {
+        let Publish::Polling { interval, .. } = self.publish else { return None };
+        let divides_rows = self.relays > 1 && self.share != RelayAssignment::Everything;
+        divides_rows.then_some(Heartbeat {
+            interval,
+            timeout: self.takeover_after?,
+            setting: "takeover_after",
+            consequence: "relays then publish each other's rows again until the timeout has backed \
+                          off; with `version: 4`, they can livelock",
+        })
     }
 
     pub(super) fn validate(&self) -> Vec<BadSetting> {

@@ -12,18 +12,38 @@
 //! Handing over only the cursor would not work, because a cursor does not cover other relays'
 //! earlier rows.
 //!
+//! A takeover voids the slow relay's confirmation, because its rows get new positions. Relays that
+//! keep suspecting each other would thus publish one batch forever. So the timeout doubles with each
+//! further takeover of the same rows, until a relay confirms the oldest of them.
+//!
 //! Limits: failure detection relies on the database's clock. Setting it back restarts the timeout,
-//! and setting it forward can cause a needless takeover.
+//! and setting it forward can cause a needless takeover. A crash of the database ends a backoff.
 
 use super::{
     Claims, Config, Ctx, Event, Orders, OutboxTable, Service, relay_queries::PositionedRow,
 };
-use crate::{base::order::Order as _, blocks::database::Version, protocols::prelude::*};
+use crate::{
+    base::{model_version::Correction, order::Order as _},
+    blocks::database::Version,
+    protocols::prelude::*,
+};
+use serde::Serialize;
+
+/// Lets a timeout of zero grow too.
+const BACKOFF_MIN: Duration = Duration::from_millis(1);
+
+/// The timeout of rows that have been taken over.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Backoff {
+    /// The id of the first of the rows. Its confirmation ends the backoff.
+    oldest_row: u64,
+    timeout: Duration,
+}
 
 impl Service {
     /// Records a poll by `relay`, and assigns to it the rows of relays that have timed out.
     pub(super) fn take_over_failed_relays(&mut self, relay: NodeId, ctx: &mut Ctx<'_>) {
-        let Some(timeout) = ctx.config().takeover_after else { return };
+        let Some(takeover_after) = ctx.config().takeover_after else { return };
         let now = ctx.now();
         self.last_polled_at.insert(relay, now);
         for original_relay in ctx.config().relays() {
@@ -33,10 +53,33 @@ impl Service {
             let silence = now.saturating_since(*last_polled_at);
             let rows = self.rows_of(original_relay, ctx.config());
             let was_interrupted = !rows.is_sorted_by_key(|(.., event)| self.committed_at(event));
-            if timeout < silence || publisher == relay && was_interrupted {
+
+            let timeout = self.backoff_timeout(original_relay, &rows).unwrap_or(takeover_after);
+            let has_timed_out = timeout < silence;
+            if has_timed_out && ctx.has(Correction::TakeoverBacksOff) {
+                self.back_off(original_relay, &rows, takeover_after);
+            }
+            if has_timed_out || publisher == relay && was_interrupted {
                 self.claim(original_relay, rows, relay, ctx);
             }
         }
+    }
+
+    /// Returns the timeout of these rows, if none has been confirmed since their last takeover.
+    fn backoff_timeout(&self, original_relay: NodeId, rows: &[PositionedRow]) -> Option<Duration> {
+        let &(_, oldest_row, _) = rows.first()?;
+        let backoff = self.backoffs.get(&original_relay)?;
+        (backoff.oldest_row == oldest_row).then_some(backoff.timeout)
+    }
+
+    /// Sets the timeout of rows that are being taken over. Their first takeover keeps `initial`.
+    fn back_off(&mut self, original_relay: NodeId, rows: &[PositionedRow], initial: Duration) {
+        let Some(&(_, oldest_row, _)) = rows.first() else { return };
+        let timeout = match self.backoff_timeout(original_relay, rows) {
+            Some(expired) => expired.checked_mul(2).unwrap_or(expired).max(BACKOFF_MIN),
+            None => initial,
+        };
+        self.backoffs.insert(original_relay, Backoff { oldest_row, timeout });
     }
 
     /// Whether `relay` is responsible for publishing `row`.

@@ -83,6 +83,26 @@ fn read_prunes_published_rows_and_returns_the_rest() {
 }
 
 #[test]
+fn takeover_timeout_doubles_until_the_oldest_row_is_confirmed() {
+    let takeover_after = Some(Duration::from_millis(10));
+    let mut bench = Bench::<Outbox>::new(Config { relays: 2, takeover_after, ..Config::default() });
+    bench.request("orders", OP, OPERATION);
+    bench.request("orders", OpId(8), OPERATION);
+    let mut poll = |at_ms, relay, after| {
+        bench.at(Time::from_millis(at_ms));
+        rows_of(&visible(bench.message("orders", relay, Message::ReadOutbox { after })))
+    };
+
+    assert_eq!(poll(0, "relay2", 0).len(), 2, "the key belongs to relay2");
+    assert_eq!(poll(11, "relay", 0).len(), 2);
+    assert_eq!(poll(22, "relay2", 0).len(), 2, "the first takeover keeps the timeout");
+    assert_eq!(poll(42, "relay", 0), [], "the second doubles it");
+    let (oldest_position, _) = poll(43, "relay", 0)[0];
+    assert_eq!(poll(44, "relay", oldest_position).len(), 1);
+    assert_eq!(poll(55, "relay2", 0).len(), 1, "a confirmation resets it");
+}
+
+#[test]
 fn late_commit_is_found_by_commit_cursor_and_missed_by_id_cursor() {
     for (cursor, found) in [(Cursor::ByCommit, 1), (Cursor::ById, 0)] {
         let mut bench = Bench::<Outbox>::new(Config {
