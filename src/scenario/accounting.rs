@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   after loading   settings · requests · checks ──▶ Plan::warnings, and the CheckGaps of each check
+//!                   heartbeat ─────────────────────▶ Plan::warnings
 //!   after a run     requests · deadlines · checks ─▶ a verdict that a gap could change is unknown
 //!   for output      those, with faults and seeds ──▶ Account ──▶ text · JSON · JUnit
 //! ```

@@ -225,7 +225,7 @@ impl NoResurrection {
     }
 
     /// Returns the first deletion whose replica has deleted the value once for each of its writes.
-    /// Each incarnation counts anew, because a crash can undo a deletion that the replica then repeats.
+    /// A crash resets the count, because it can undo a deletion that the replica then repeats.
     fn first_unambiguous<'a>(&self, deletions: &[&'a Deletion]) -> Option<&'a Deletion> {
         if deletions.is_empty() {
             return None;
