@@ -20,7 +20,7 @@ impl ModelVersion {
     /// The version of the files that releases up to 3e164f3c saved, which state none. Version 2
     /// gives the same runs.
     pub(crate) const UNSTATED: Self = Self(1);
-    pub(crate) const CURRENT: Self = Self(5);
+    pub(crate) const CURRENT: Self = Self(6);
 
     /// Returns whether the runs of this version have the correction.
     #[inline]
@@ -253,5 +253,13 @@ corrections! {
 
         /// The trace hash omits where an error or a notice arose in the server's source.
         SourceLocationsUnhashed,
+    }
+
+    version 6 {
+        // The disk
+
+        /// A crash leaves only a length that a file has had, and only versions that its units have
+        /// had. A sync after a failed one writes whole units, and a long gap before a write is a hole.
+        PossibleImagesOnly,
     }
 }

@@ -55,3 +55,5 @@ pub mod event_log;
 pub mod bank_account;
 
 pub(crate) mod program;
+
+pub(crate) mod traced;

@@ -17,9 +17,11 @@ use crate::{
         text::{source::Span, spellings::synonym},
     },
     checkers,
+    engine::storage::file_system::FileSystem,
     scenario::{
         chaos::ChaosSettings,
         crash_images::{self, CrashImages},
+        file_system,
         guard::{self, GuardSettings},
         model::Scenario,
         presets,
@@ -47,6 +49,12 @@ const CRASH_IMAGES: FieldSchema = FieldSchema {
     name: crash_images::SECTION,
     meaning: "The disk's atomic unit, and the unsynced writes that survive a crash.",
     form: CrashImages::form,
+    bounds: Bounds::NONE,
+};
+const FILE_SYSTEM: FieldSchema = FieldSchema {
+    name: file_system::SECTION,
+    meaning: "Decides what a crash, a failed sync and a full disk do to files.",
+    form: FileSystem::form,
     bounds: Bounds::NONE,
 };
 const GUARD: FieldSchema = FieldSchema {
@@ -208,7 +216,7 @@ impl<'a> Context<'a> {
     fn extra_fields(&self, own: &[FieldSchema]) -> Vec<FieldSchema> {
         let has_preset = |name| presets::all().any(|preset| preset.protocols.contains(&name));
         match self.trail[..] {
-            [SCENARIO] => vec![CHAOS, CRASH_IMAGES, GUARD],
+            [SCENARIO] => vec![CHAOS, CRASH_IMAGES, FILE_SYSTEM, GUARD],
             [SCENARIO, "checks", _] if own.iter().all(|it| it.name != ONLY.name) => vec![ONLY],
             [SCENARIO, "protocol", name] if has_preset(name) => vec![PRESET],
             _ => Vec::new(),

@@ -19,4 +19,5 @@ pub mod protocol;
 pub mod random;
 pub mod replayable;
 pub mod test_bench;
+pub(crate) mod tracer;
 pub mod unused;

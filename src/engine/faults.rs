@@ -229,7 +229,8 @@ pub enum DiskFault {
     Lies,
     /// BadDisk(how: Full), for the fault's duration: files cannot grow. A write that needs space
     /// fails, and the process stops until space is available; a protocol can check before it
-    /// writes. Overwrites still succeed.
+    /// writes. Overwrites still succeed. Under the file systems `Ext4` and `Posix`, new blocks and
+    /// files need space, and a write can fail after a part of it.
     Full,
     /// BadDisk(how: Slow(10)), for the fault's duration: all disk latencies are multiplied by this
     /// factor.

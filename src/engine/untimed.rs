@@ -201,6 +201,8 @@ pub struct TransitionDetails {
     pub(crate) crash_mode: CrashMode,
     /// Whether a branch has chosen that kind.
     pub(crate) has_mode_branch: bool,
+    /// Whether its last branch selects where a kill cuts a write.
+    pub(crate) has_cut_branch: bool,
 }
 
 /// The current activity of a disk.
@@ -398,6 +400,7 @@ pub trait UntimedDriver {
             hints: Vec::new(),
             crash_mode: CrashMode::Keep,
             has_mode_branch: false,
+            has_cut_branch: false,
         };
         &NONE
     }

@@ -365,8 +365,8 @@ pub(super) const DISK_TERMS: &[Term] = &[
         "Byte-addressed files, for protocols that define their own on-disk format. A write is \
          visible at once, and durable only after a sync. A crash can leave any version \
          of each 512-byte sector since its last sync, so a write of several sectors may be torn. \
-         The section `crash_images` sets a smaller or larger unit. A file whose directory entry is not synced can be \
-         lost, even if its content is synced.",
+         The section `crash_images` sets a smaller or larger unit. A file whose directory entry is \
+         not synced can be lost, even if its content is synced; `file_system` names other rules.",
         "ctx.write_file(name, 0, bytes); ctx.sync_file(Step::ForceRecord, name)",
     ),
     term(
@@ -388,7 +388,8 @@ pub(super) const DISK_TERMS: &[Term] = &[
     term(
         &["names"],
         "The number of unsynced directory changes that survive a crash. A prefix of them \
-         survives, because file systems journal them in order.",
+         survives, because most file systems journal them in order. Under `file_system: Posix`, the \
+         section `crash_images` can name any of them.",
         "do: Crash(node: Actor, down: \"10ms\", names: 99)",
     ),
 ];

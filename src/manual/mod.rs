@@ -41,7 +41,7 @@ use crate::{
         sim::{runner::ProtocolFactory, setup::HandlerConcurrency},
         storage::device::FailedSync,
     },
-    protocols::PROCESS,
+    protocols::{ENGINE, PROCESS},
     scenario::{
         model::{FaultSpec, SECTIONS, TriggerSpec},
         presets,
@@ -190,6 +190,9 @@ fn protocol_page(registry: &Registry, topic: &str) -> Option<String> {
         true => {
             "The program declares the steps. `splitbrain new node NAME` writes one in Python.\n"
         }
+        false if protocol.name() == ENGINE.name() => {
+            "`splitbrain new engine NAME` writes an engine in Python, with its driver.\n"
+        }
         false if protocol.steps().is_empty() => "",
         false => "Required steps:\n",
     });
@@ -223,7 +226,7 @@ fn format_invariants(protocol: &dyn ProtocolFactory) -> String {
 }
 
 fn invariant_page(registry: &Registry, topic: &str) -> Option<String> {
-    let mut all = registry.protocols().flat_map(ProtocolFactory::invariants);
+    let mut all = registry.nameable_protocols().flat_map(ProtocolFactory::invariants);
     let invariant = all.find(|invariant| names_match(invariant.name, topic))?;
     Some(property_page(&invariants::ENTRY, &invariants::property(&invariant)?))
 }

@@ -64,6 +64,9 @@ mod process;
 /// The protocol that runs a user's program. It is not in [`all`], whose protocols run by themselves.
 pub(crate) const PROCESS: &dyn ProtocolFactory = &FactoryOf::<process::Process>::new();
 
+/// The protocol that traces a user's storage engine. It is not in [`all`] either.
+pub(crate) const ENGINE: &dyn ProtocolFactory = &FactoryOf::<key_value::traced::Engine>::new();
+
 /// Returns all built-in protocols.
 pub fn all() -> Vec<Box<dyn ProtocolFactory>> {
     vec![

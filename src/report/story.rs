@@ -26,6 +26,7 @@ mod request;
 mod selection;
 pub(super) mod sequence;
 mod setup;
+mod short_writes;
 mod step;
 mod storage;
 mod system;
@@ -229,6 +230,7 @@ impl Story {
             told.extend(needed::requests(&wording, &told));
         }
         let file_crash = storage::add_steps(&wording, witness, &mut told);
+        told.extend(short_writes::steps(run, witness));
         let steps = selection::merge(run, &selection::in_order(told));
         assert!(steps.is_sorted_by_key(|step| step.at), "a story is in the order of time");
 

@@ -52,7 +52,7 @@ const EXERCISED_BY: &[(&[&str], &[Protocols])] = &[
     (&["StrongConvergence"], &[&["MultiMaster"]]),
     (
         &["Linearizable", "Sessions", "Staleness", "Convergence"],
-        &[REGISTERS, &["BackupRestore", "Cqrs", "RetryStorm", "Raft", "Process"]],
+        &[REGISTERS, &["BackupRestore", "Cqrs", "RetryStorm", "Raft", "Process", "Engine"]],
     ),
     (&["StoresAgree"], &[&["Migration"]]),
     (&["CopyLag", "WholeCommits"], &[COMMITS]),
@@ -75,7 +75,7 @@ const EXCEPTIONS: &[(&[&str], Protocols)] = &[
     (&["Publication", "Shipping"], &["Cdc", "DataSync"]),
     (&["Copy"], &["PrimaryReplica"]),
     // A program does not report its unfinished work, so this check could not fail.
-    (&["Progress"], &["Process"]),
+    (&["Progress"], &["Process", "Engine"]),
 ];
 
 const WITH_RAW_FILES: Protocols = &["Wal"];
@@ -100,7 +100,7 @@ pub(super) fn has_raw_files(protocol: &str) -> bool {
 
 /// Like [`has_raw_files`], but also true if the user's program decides whether it uses files.
 pub(super) fn may_have_raw_files(protocol: &str) -> bool {
-    has_raw_files(protocol) || protocol == "Process"
+    has_raw_files(protocol) || ["Process", "Engine"].contains(&protocol)
 }
 
 /// Returns whether a built-in protocol writes to disk.

@@ -19,6 +19,7 @@ use crate::{
     },
     engine::storage::{
         disk::SECTOR_BYTES,
+        file_system::{DiskRules, FileSystem},
         images::{CrashModel, KeptWrite},
     },
     scenario::prelude::*,
@@ -37,6 +38,9 @@ crate::settings! {
         /// The number of bytes that the disk writes atomically: a power of two from 1 to 65,536. A
         /// write can tear at every multiple of it.
         pub(crate) atomic_bytes: u32,
+        /// Whether unsynced creations, renames and removals survive in any order, instead of as a
+        /// prefix. Under the file system `Posix` they always do; under `Ext4` they never do.
+        pub(crate) reorders_names: bool,
         /// The writes that survive a crash. A fault that has a line here loses all its other unsynced
         /// writes. By default the seed chooses.
         pub(crate) kept: Vec<KeptLine>,
@@ -48,7 +52,8 @@ crate::settings! {
     pub(crate) struct KeptLine {
         /// The id of the `Crash` or `FailForce`.
         pub(crate) fault: String,
-        /// The position among the node's unsynced writes and changes of length, counted from 1.
+        /// The position among the node's unsynced writes and changes of length, counted from 1. If
+        /// names survive in any order, their changes count too.
         pub(crate) write: u32,
         /// The parts that survive, as offsets from the start of the write; by default all of it. Each
         /// grows to whole atomic units. With an empty list, only the file's growth survives.
@@ -59,7 +64,7 @@ crate::settings! {
 
 impl Default for CrashImages {
     fn default() -> Self {
-        Self { atomic_bytes: SECTOR_BYTES as u32, kept: Vec::new() }
+        Self { atomic_bytes: SECTOR_BYTES as u32, reorders_names: false, kept: Vec::new() }
     }
 }
 
@@ -90,6 +95,9 @@ impl CrashImages {
         if self.atomic_bytes != Self::default().atomic_bytes {
             fields.push(format!("atomic_bytes: {}", self.atomic_bytes));
         }
+        if self.reorders_names {
+            fields.push("reorders_names: true".to_owned());
+        }
         if !self.kept.is_empty() {
             let lines: String =
                 self.kept.iter().map(|it| format!("        {},\n", line(it))).collect();
@@ -98,10 +106,23 @@ impl CrashImages {
         (!fields.is_empty()).then(|| format!("({})", fields.join(", ")))
     }
 
-    pub(super) fn model(&self, version: ModelVersion) -> CrashModel {
+    /// Returns the section that gives a model, without its scripted images.
+    pub(crate) fn of_model(model: &CrashModel) -> Self {
+        let reorders_names = model.rules.reorders_names && !model.rules.is_real();
+        Self { atomic_bytes: model.atomic_bytes, reorders_names, kept: Vec::new() }
+    }
+
+    pub(super) fn model(&self, file_system: FileSystem, version: ModelVersion) -> CrashModel {
+        // No earlier version had the real file systems, so they have every correction.
+        let mut rules = DiskRules::of(file_system);
+        if !rules.is_real() {
+            rules.reorders_names = self.reorders_names;
+            rules.has_possible_images_only = version.has(Correction::PossibleImagesOnly);
+        }
         let mut model = CrashModel {
             atomic_bytes: self.atomic_bytes,
-            has_all_images: version.has(Correction::AllCrashImages),
+            has_all_images: rules.is_real() || version.has(Correction::AllCrashImages),
+            rules,
             ..CrashModel::default()
         };
         for KeptLine { fault, write, bytes } in &self.kept {
@@ -112,7 +133,13 @@ impl CrashImages {
     }
 
     /// Returns the errors and the warnings of the section.
-    pub(super) fn check(&self, text: &str, root: &SyntaxNode, faults: &[Fault]) -> Vec<Diagnostic> {
+    pub(super) fn check(
+        &self,
+        text: &str,
+        root: &SyntaxNode,
+        faults: &[Fault],
+        file_system: FileSystem,
+    ) -> Vec<Diagnostic> {
         let Some(section) = root.field(text, SECTION) else { return Vec::new() };
         let span_of = |node: &SyntaxNode, field| node.field(text, field).unwrap_or(node).span;
         let mut found = Vec::new();
@@ -124,6 +151,12 @@ impl CrashImages {
             let error =
                 Diagnostic::error(Code::BadSetting, span_of(section, "atomic_bytes"), message);
             found.push(error.label("here").help("write 512 for a sector, or 1 for no atomicity"));
+        }
+        if self.reorders_names && file_system == FileSystem::Ext4 {
+            let message = "`Ext4` keeps names in order, so `reorders_names` has no effect";
+            let warning =
+                Diagnostic::warning(Code::BadSetting, span_of(section, "reorders_names"), message);
+            found.push(warning.label("no effect").help("write `file_system: Posix`"));
         }
 
         let nodes = section.field(text, "kept").map_or(&[][..], SyntaxNode::items);

@@ -14,7 +14,7 @@ use crate::checkers::{
 use crate::engine::sim::limits::{
     MESSAGES_IN_FLIGHT_MAX, MemoryLimit, RECORDED_EVENTS_MAX, RECORDED_TEXT_BYTES_MAX,
 };
-use crate::engine::sim::runner::StopReason;
+use crate::engine::{sim::runner::StopReason, storage::session};
 
 impl Plan {
     /// Like [`Self::expectation`], but a run that stopped early does not meet it.
@@ -50,6 +50,7 @@ impl Runner<'_> {
             | MemoryLimit::Disk
             | MemoryLimit::Sql(_)
             | MemoryLimit::Assumption
+            | MemoryLimit::Unmodelled(_)
             | MemoryLimit::Work(_) => {
                 return None;
             }
@@ -65,11 +66,13 @@ impl Runner<'_> {
     pub(crate) fn memory_limit_reason(&self) -> Option<String> {
         Some(match self.simulation().trace().exceeded_limit()? {
             MemoryLimit::Disk => format!(
-                "a node's files exceed the simulated disk's limit of {} MiB: write less, or let \
-                 the storage engine allocate smaller files",
-                crate::engine::api::disk_handle::DISK_BYTES_MAX >> 20
+                "a node's files exceed the simulated disk's limit of {} MiB, or one is longer than \
+                 {} GiB: write less, or let the storage engine allocate smaller files",
+                session::DISK_BYTES_MAX >> 20,
+                session::FILE_BYTES_MAX >> 30
             ),
             MemoryLimit::Assumption => self.broken_assumption()?.describe(),
+            MemoryLimit::Unmodelled(reason) => reason.to_string(),
             MemoryLimit::Sql(error) => {
                 format!("a handler's SQL exceeds a limit of the simulator: {error}")
             }

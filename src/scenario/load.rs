@@ -241,7 +241,7 @@ impl Loader<'_> {
         let workload = workload?;
         let (link, client_link, force) = samplers?;
         warnings.extend(self.warnings(&scenario, (protocol.as_ref(), catalog.as_ref()), heal_at));
-        let crash_model = self.crash_model(&scenario, &mut warnings);
+        let crash_model = self.crash_model(&scenario, &catalog, &mut warnings);
         let links = resolved.links.into_iter();
         let mut setup = RunSetup {
             links: links.map(|(endpoints, change)| (endpoints, change(&link))).collect(),
@@ -327,6 +327,7 @@ impl Loader<'_> {
             self.errors.extend(workload.learn(&protocol.catalog().words));
         }
         let calls = &workload.as_ref().map_or_else(Vec::new, |workload| workload.calls());
+        let requests = &workload.as_ref().map_or_else(Vec::new, |workload| workload.asks());
         let text = self.text;
         let node = self.root.field(self.text, "protocol")?;
         let mut context = LoadContext {
@@ -334,6 +335,8 @@ impl Loader<'_> {
             node,
             version: self.version(),
             calls,
+            requests,
+            workload: self.root.field(text, "workload"),
             launcher: self.registry.launcher.as_ref(),
             missing_program: None,
             request: self.registry.server_request(text, self.root),

@@ -58,6 +58,7 @@ mod server_faults;
 
 pub(crate) mod crash_images;
 pub mod custom_history;
+pub(crate) mod file_system;
 pub(crate) mod findings;
 
 pub mod catalogue;

@@ -12,7 +12,8 @@
 
 pub use super::faults::FaultSpec;
 
-use super::{chaos, crash_images, guard, script::ScriptText, version};
+use super::{chaos, crash_images, file_system, guard, script::ScriptText, version};
+use crate::engine::storage::file_system::FileSystem;
 use crate::{
     base::{
         quantity::PartsPerMillion,
@@ -116,9 +117,14 @@ impl Scenario {
 /// Returns a scenario's syntax tree without the fields that the public `Scenario` cannot hold.
 pub(super) fn public_sections<'n>(text: &str, root: &'n SyntaxNode) -> Cow<'n, SyntaxNode> {
     let mut root = Cow::Borrowed(root);
-    for name in
-        [chaos::SECTION, crash_images::SECTION, guard::SECTION, guard::ORIGINAL, version::FIELD]
-    {
+    for name in [
+        chaos::SECTION,
+        crash_images::SECTION,
+        file_system::SECTION,
+        guard::SECTION,
+        guard::ORIGINAL,
+        version::FIELD,
+    ] {
         // A repeated field stays, and is rejected.
         if root.field(text, name).is_some()
             && let SyntaxKind::Fields(fields) = &mut root.to_mut().kind
@@ -138,6 +144,7 @@ fn patience() -> Duration {
 pub const SECTIONS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<Network>("network"),
     ArgumentSchema::of::<Disk>("disk"),
+    ArgumentSchema::of::<FileSystem>("file_system"),
     ArgumentSchema::of::<crash_images::CrashImages>("crash_images"),
     ArgumentSchema::of::<Clocks>("clocks"),
     ArgumentSchema::of::<Service>("service"),

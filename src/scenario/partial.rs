@@ -51,6 +51,8 @@ pub(crate) fn bind(
         node: root.field(text, "protocol")?,
         version: super::version::ModelVersion::parse(text, &root).unwrap_or_default(),
         calls: &calls.unwrap_or_default(),
+        requests: &[],
+        workload: None,
         launcher: None,
         missing_program: None,
         request: registry.server_request(text, &root),

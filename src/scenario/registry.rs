@@ -109,15 +109,15 @@ impl Registry {
         !self.added.contains(&name)
     }
 
-    /// All protocols except `Process`, which runs only with a program from the command line.
+    /// All protocols except `Process` and `Engine`, which run only with a program from the command line.
     pub fn protocols(&self) -> impl Iterator<Item = &dyn ProtocolFactory> {
         self.protocols.iter().map(AsRef::as_ref)
     }
 
-    /// All protocols that a scenario may name, including `Process`.
+    /// All protocols that a scenario may name, including `Process` and `Engine`.
     pub(crate) fn nameable_protocols(&self) -> impl Iterator<Item = &dyn ProtocolFactory> {
-        let process = Some(protocols::PROCESS).filter(|one| self.is_built_in(one.name()));
-        self.protocols().chain(process)
+        let of_programs = [protocols::PROCESS, protocols::ENGINE].into_iter();
+        self.protocols().chain(of_programs.filter(|one| self.is_built_in(one.name())))
     }
 
     /// All workloads.

@@ -14,6 +14,7 @@
 
 use super::{
     crash_images::{self, CrashImages},
+    file_system,
     model::{Expect, Fault, Order},
     presets::defaults_to_fifo,
     script::{ScriptSection, ScriptText},
@@ -26,6 +27,7 @@ use crate::{
         text::{decode::decode, encode::encode, source::Span},
         time::Duration,
     },
+    engine::storage::images::CrashModel,
     engine::{
         events::request_kinds::RequestKind,
         faults::script::ScriptFallback,
@@ -99,6 +101,7 @@ const VERSION: u32 = u32::MAX;
 const CRASH_IMAGES: u32 = u32::MAX - 1;
 /// Present if the text must state `failed_sync`, even with its default value.
 const FAILED_SYNC: u32 = u32::MAX - 2;
+const FILE_SYSTEM: u32 = u32::MAX - 3;
 
 impl Draft {
     /// Returns the section `crash_images`, without the lines of faults that have been removed.
@@ -113,6 +116,15 @@ impl Draft {
     pub(crate) fn set_crash_images(&mut self, images: &CrashImages) {
         self.words.remove(&CRASH_IMAGES);
         self.words.extend(images.text().map(|text| (CRASH_IMAGES, text)));
+    }
+
+    /// Sets the file system, and the section `crash_images` without any scripted image.
+    pub(crate) fn set_crash_model(&mut self, model: &CrashModel) {
+        self.set_crash_images(&CrashImages::of_model(model));
+        self.words.remove(&FILE_SYSTEM);
+        if model.rules.is_real() {
+            self.words.insert(FILE_SYSTEM, format!("{:?}", model.rules.file_system));
+        }
     }
 
     /// Adds lines to the section `crash_images`.
@@ -154,7 +166,7 @@ impl Draft {
     /// Numbers the operations from 1, in order. Each keeps its custom request.
     pub(crate) fn renumber_operations(&mut self) {
         let mut old = std::mem::take(&mut self.words);
-        for key in [NETWORK_OVERRIDES, FAILED_SYNC, CRASH_IMAGES, VERSION] {
+        for key in [NETWORK_OVERRIDES, FILE_SYSTEM, FAILED_SYNC, CRASH_IMAGES, VERSION] {
             self.words.extend(old.remove(&key).map(|text| (key, text)));
         }
         for (request, number) in self.operations.iter_mut().zip(1..) {
@@ -176,6 +188,9 @@ impl Draft {
         push_field(&mut text, "protocol", &self.protocol);
         push_field(&mut text, "network", &self.network());
         push_field(&mut text, "disk", &self.disk());
+        if let Some(name) = self.words.get(&FILE_SYSTEM) {
+            push_field(&mut text, file_system::SECTION, name);
+        }
         if let Some(service) = &self.service {
             push_field(&mut text, "service", service);
         }

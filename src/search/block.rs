@@ -23,6 +23,7 @@
 
 use super::{
     nondeterminism::{self, LIKELY_CAUSES, ReportHasher},
+    repetition::warn_unless_failure_repeats,
     sweep_stats::NONDETERMINISM,
     verdict::is_checker_panic,
 };
@@ -211,6 +212,7 @@ impl<'p> Worker<'p> {
                 fails = true;
             } else if let Some(difference) = describe_difference(&result, &rerun_result, reports)
                 && !is_stopped(&rerun_result)
+                && self.plan.catalog.traced_program.is_empty()
             {
                 let fingerprint = Fingerprint { property: NONDETERMINISM.to_owned(), shape: 0 };
                 let is_first = !stats.failures.contains_key(&fingerprint);
@@ -223,6 +225,9 @@ impl<'p> Worker<'p> {
             if rerun_result.is_err() {
                 self.rerun = self.plan.runner();
             }
+        }
+        if fails && is_new {
+            warn_unless_failure_repeats(self.plan, seed, self.catch);
         }
         if result.is_err() {
             self.primary = self.plan.runner();

@@ -173,10 +173,9 @@ impl<'a> Exporter<'a> {
         calm.options_mut().chaos = None;
         let run = plan.runner_of(Arc::new(calm)).run(Seed(1), Recording::Full);
         let mut draft = freeze(plan, &run);
-        let images = draft.crash_images();
         draft.words = model.written();
         draft.set_version(plan.version());
-        draft.set_crash_images(&images);
+        draft.set_crash_model(&plan.setup.options().crash_model);
         draft.script = ScriptText { otherwise: ScriptFallback::Calm, ..ScriptText::default() };
         (draft.latency, draft.client_latency) = (NEVER, NEVER);
         (draft.force, draft.patience) = (NEVER, NEVER);

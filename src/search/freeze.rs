@@ -32,7 +32,7 @@ use crate::{
         storage::images::KeptWrite,
     },
     scenario::{
-        crash_images::{CrashImages, KeptLine},
+        crash_images::KeptLine,
         custom_history::CustomHistory,
         model::{self, Event, Expect},
         script::{ChoiceLine, ClockLine, REPLY, REQUEST, ScriptSection, ScriptedDuration},
@@ -81,10 +81,8 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
         quiet_tail: setup.heal_at.map(|at| setup.end.saturating_since(at)),
     };
     draft.set_version(plan.version());
-    draft.set_crash_images(&CrashImages {
-        atomic_bytes: setup.options().crash_model.atomic_bytes,
-        kept,
-    });
+    draft.set_crash_model(&setup.options().crash_model);
+    draft.keep_writes(&kept);
     if setup.options().crash_model.states_failed_sync {
         draft.state_failed_sync();
     }

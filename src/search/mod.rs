@@ -45,6 +45,7 @@ pub mod floors;
 pub(crate) mod guard;
 pub(crate) mod nondeterminism;
 pub mod quarantine;
+pub(crate) mod repetition;
 pub mod verdict;
 
 // Reporting a sweep.

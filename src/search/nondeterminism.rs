@@ -42,6 +42,10 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
     if !plan.catalog.uses_processes() {
         return None;
     }
+    if !plan.catalog.traced_program.is_empty() {
+        super::repetition::warn_unless_failure_repeats(plan, seed, catch);
+        return None;
+    }
     let record = || {
         let captured = CapturedRun::of(plan, seed, catch);
         (captured.panic.as_deref() != Some(CANCELLED_MESSAGE)).then_some(captured)

@@ -110,11 +110,11 @@ pub(crate) struct Survey {
 
 impl Survey {
     /// Reads the log among a node's files, which are sorted by name.
-    pub(crate) fn of(files: &[(FileName, &[u8])]) -> Self {
+    pub(crate) fn of(files: Vec<(FileName, Vec<u8>)>) -> Self {
         let mut segments = Vec::new();
-        for &(name, bytes) in files {
+        for (name, bytes) in files {
             if let Some(number) = name.number().filter(|number| segment_file(*number) == name) {
-                segments.push(Segment { number, bytes: bytes.to_vec() });
+                segments.push(Segment { number, bytes });
             }
         }
         let mut reader = FrameChainReader::new(&segments, Verify::Chained);

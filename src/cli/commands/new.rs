@@ -8,6 +8,7 @@
 //!   node:      template ──▶ a folder with a Python node, its scenarios and the SDK
 //!   service:   template ──▶ the same for a service of a `System`, with a test for pytest
 //!   app:       template ──▶ the same for a Django project
+//!   engine:    template ──▶ a folder with a storage engine in Python, its driver and a scenario
 //!   exercise:  template ──▶ a folder of a course, with a task, a scenario and its requirements
 //!   protocol:  template ──▶ a crate with a small protocol, its invariants and a test
 //! ```
@@ -31,7 +32,7 @@ use crate::{
     },
     engine::sim::runner::ProtocolFactory,
     manual::names_match,
-    protocols::PROCESS,
+    protocols::{ENGINE, PROCESS},
 };
 use clap::Subcommand;
 use std::path::PathBuf;
@@ -86,6 +87,12 @@ enum Template {
         #[arg(value_name = "NAME")]
         path: PathBuf,
     },
+    /// A folder with a small storage engine in Python, a scenario, and a planted bug to find.
+    Engine {
+        /// The folder to create.
+        #[arg(value_name = "NAME")]
+        path: PathBuf,
+    },
     /// A crate with a small protocol, its invariants, a test and a planted bug to find.
     Protocol(protocol_crate::Arguments),
     /// An exercise for your own course: a task, questions, a scenario and its requirements.
@@ -120,6 +127,7 @@ pub(crate) fn new(environment: &Environment<'_>, arguments: &Arguments) -> Code 
         Template::Node(arguments) => return node::write(environment, arguments),
         Template::Exercise(arguments) => return exercise::write(environment, arguments),
         Template::Service { path } => return node::write_service(environment, path),
+        Template::Engine { path } => return node::write_engine(environment, path),
         Template::App { path } => return node::write_application(environment, path),
         Template::Protocol(arguments) => return protocol_crate::write(environment, arguments),
     };
@@ -155,6 +163,10 @@ fn starter_scenario(environment: &Environment<'_>, protocol: &str) -> Result<Str
     let Some(known) = exact.or_else(similar) else {
         if names_match(PROCESS.name(), protocol) {
             let message = "`Process` needs a program: `splitbrain new node NAME` writes both";
+            return Err(environment.usage_error(message));
+        }
+        if names_match(ENGINE.name(), protocol) {
+            let message = "`Engine` needs a program: `splitbrain new engine NAME` writes both";
             return Err(environment.usage_error(message));
         }
         let names: Vec<&str> =

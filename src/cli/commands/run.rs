@@ -19,6 +19,7 @@ use crate::{
     base::{text::plural::plural, time::Time},
     blueprint::coverage::situations::Situations,
     checkers::Verdict,
+    cli::support::other_file_system::result_under_ext4,
     cli::{
         Format,
         prelude::*,
@@ -327,6 +328,9 @@ impl ScenarioRunner<'_> {
                 };
                 suite.add_failure(PANIC, panic, String::new(), self.reproduce());
                 results.suites.push(suite.build());
+                if !self.ends_at_hang {
+                    self.environment.eprint(&result_under_ext4(plan, seed).unwrap_or_default());
+                }
                 return code;
             }
         };
@@ -373,6 +377,9 @@ impl ScenarioRunner<'_> {
         self.print_result((&run, &account), &met, reports, &mut results.objects);
         if let Some(error) = error {
             code = code.or_secondary(self.environment.usage_error(&error));
+        }
+        if matches!(met, ExpectationResult::No(_)) && simulate::has_violation(&run) {
+            self.environment.eprint(&result_under_ext4(plan, seed).unwrap_or_default());
         }
         let path = self.file.path.display().to_string();
         self.environment.print_warnings(self.file, &untested.warnings);
@@ -434,7 +441,9 @@ impl ScenarioRunner<'_> {
             None => Untested::of(&self.file.plan, runner, &run.judgements),
         };
         if run.end.outcome != StopReason::Finished {
+            // The run has ended before the triggers of its remaining faults could occur.
             untested.warnings.clear();
+            untested.unfired.clear();
         }
         untested
     }

@@ -11,6 +11,8 @@
 mod child;
 #[cfg(unix)]
 mod time_limit;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod tracer;
 
 use super::threads::INTERRUPTED;
 use crate::{
@@ -56,19 +58,8 @@ impl ProgramArguments {
 
     /// Returns a launcher if `--program` is given. Nothing is started yet.
     pub(crate) fn launcher(self) -> Option<ProgramLauncher> {
-        Some(ProgramLauncher {
-            command: self.program?,
-            timeout: match is_debugging() {
-                true => Some(TIMEOUT_DEBUGGING),
-                false => self.program_timeout,
-            },
-            folder: None,
-            idle: IdleChildren::default(),
-            abort_message: OnceLock::new(),
-            host_failure: Arc::default(),
-            #[cfg(unix)]
-            children: child::Children::default(),
-        })
+        let timeout = if is_debugging() { Some(TIMEOUT_DEBUGGING) } else { self.program_timeout };
+        Some(ProgramLauncher::new(self.program?, timeout, None))
     }
 }
 
@@ -155,21 +146,30 @@ pub(crate) struct ProgramLauncher {
     idle: IdleChildren,
     #[cfg(unix)]
     children: child::Children,
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    tracing: Arc<tracer::Tracing>,
 }
 
 impl ProgramLauncher {
-    /// Returns a launcher of the same command in `folder`, whose failures affect only its own runs.
-    pub(crate) fn isolated_in(&self, folder: &Path) -> Self {
+    fn new(command: CommandLine, timeout: Option<Duration>, folder: Option<PathBuf>) -> Self {
+        let host_failure = Arc::default();
         Self {
-            command: self.command.clone(),
-            timeout: self.timeout,
-            folder: Some(folder.to_owned()),
+            #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+            tracing: tracer::Tracing::new(command.clone(), timeout, Arc::clone(&host_failure)),
+            command,
+            timeout,
+            folder,
             idle: IdleChildren::default(),
             abort_message: OnceLock::new(),
-            host_failure: Arc::default(),
+            host_failure,
             #[cfg(unix)]
             children: child::Children::default(),
         }
+    }
+
+    /// Returns a launcher of the same command in `folder`, whose failures affect only its own runs.
+    pub(crate) fn isolated_in(&self, folder: &Path) -> Self {
+        Self::new(self.command.clone(), self.timeout, Some(folder.to_owned()))
     }
 
     /// Returns whether a word of the command is the relative path of a file in `folder`.
@@ -194,6 +194,8 @@ impl ProgramLauncher {
         if let Some(reason) = self.children.stop_all() {
             _ = self.abort_message.set(format!("the program {reason}"));
         }
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        self.tracing.remove_folder();
         let message = self.abort_message.get()?;
         if self.folder.is_none() {
             INTERRUPTED.store(false, Ordering::Relaxed);
@@ -220,6 +222,25 @@ impl Launcher for ProgramLauncher {
         #[cfg(not(unix))]
         let started = Err("needs Linux, macOS or another Unix; on Windows, use WSL".to_owned());
         started.inspect_err(|_| _ = self.host_failure.set(HostFailure::Start))
+    }
+
+    fn check_tracing(&self) -> Result<(), String> {
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        return self.tracing.check();
+        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+        Err("can be traced only on Linux for x86-64\nuse such a machine; an engine in Rust can use \
+             `DiskHandle` on any"
+            .to_owned())
+    }
+
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    fn tracer(&self, volatile: &[String]) -> Box<dyn crate::engine::api::tracer::Tracer> {
+        self.tracing.tracer(volatile)
+    }
+
+    #[cfg(unix)]
+    fn warn(&self, text: String) {
+        self.children.warn(text);
     }
 
     fn keep(&self, child: IdleChild) {

@@ -87,7 +87,9 @@ impl TemporaryFolder {
 
     /// Creates a subfolder, with an empty `data` that only the account's user can open.
     pub(super) fn add_subfolder(&self) -> io::Result<Subfolder> {
-        let path = self.path.join(self.subfolders.fetch_add(1, Ordering::Relaxed).to_string());
+        // All paths have the same length, because some programs write theirs into their files.
+        let path =
+            self.path.join(format!("{:08x}", self.subfolders.fetch_add(1, Ordering::Relaxed)));
         create_passable(&path)?;
         let folder = Subfolder(path);
         DirBuilder::new().mode(0o700).create(folder.data())?;

@@ -617,16 +617,7 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         kind: ChoiceKind,
         choose: impl Fn(u64) -> u64,
     ) -> u64 {
-        let name = self.core.random.name_hash(self.me);
-        let key = self.core.random.key(Purpose::Node, [name, name_hash(label), topic.0, 0]);
-        let attempt = self.core.random.next_attempt(key);
-        let drawn = choose(key.word(attempt, 0));
-        let name = ChoiceKey::new(self.me, label, topic, attempt + 1);
-        let chosen = self.core.setup.script.choice(name, kind).unwrap_or(drawn);
-        if self.core.observer.is_recording() {
-            self.core.observer.log_decision(RandomDecision::Choice(name, label.to_owned(), chosen));
-        }
-        chosen
+        self.core.draw_choice(self.me, label, topic, kind, choose)
     }
 
     /// Returns whether the next effect (such as a send or write) runs immediately, and decrements
@@ -785,3 +776,26 @@ impl<'a, P: Protocol> Ctx<'a, P> {
 
 #[cfg(test)]
 mod tests;
+
+impl Core {
+    /// Draws one of a node's random choices, or takes it from the script.
+    pub(crate) fn draw_choice(
+        &mut self,
+        node: NodeId,
+        label: &str,
+        topic: Topic,
+        kind: ChoiceKind,
+        choose: impl Fn(u64) -> u64,
+    ) -> u64 {
+        let name = self.random.name_hash(node);
+        let key = self.random.key(Purpose::Node, [name, name_hash(label), topic.0, 0]);
+        let attempt = self.random.next_attempt(key);
+        let drawn = choose(key.word(attempt, 0));
+        let name = ChoiceKey::new(node, label, topic, attempt + 1);
+        let chosen = self.setup.script.choice(name, kind).unwrap_or(drawn);
+        if self.observer.is_recording() {
+            self.observer.log_decision(RandomDecision::Choice(name, label.to_owned(), chosen));
+        }
+        chosen
+    }
+}

@@ -23,6 +23,7 @@ use crate::{
     engine::{
         events::{
             custom::CustomTypeInfo, derived::DerivedEvent, facts::Placement, named::EventSchema,
+            request_kinds::RequestKind,
         },
         prelude::*,
     },
@@ -34,6 +35,7 @@ pub(crate) type Describer = fn(&Catalog, &CustomValue) -> Option<String>;
 
 /// A protocol's events, and the steps and labels that depend on its settings.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the protocol")]
 pub struct Declarations {
     pub(crate) events: Vec<EventSchema>,
     /// The events that are computed from the protocol's facts.
@@ -56,6 +58,10 @@ pub struct Declarations {
     pub(crate) unused_types: Vec<&'static CustomTypeInfo>,
     /// Whether any node runs in the user's program.
     pub(crate) runs_program: bool,
+    /// The user's program, if its file calls are traced.
+    pub(crate) traced_program: Attachment,
+    /// Whether the bytes that disk handles write may differ between two runs of a seed.
+    pub(crate) has_varying_bytes: bool,
     /// Whether all messages and state are the JSON of a user's program, which is shown as is.
     pub(crate) is_all_users_text: bool,
     /// Whether its calls and those of its clients travel over TCP.
@@ -147,6 +153,10 @@ pub struct LoadContext<'a> {
     pub(crate) node: &'a SyntaxNode,
     pub(crate) version: ModelVersion,
     pub(crate) calls: &'a [CallSignature],
+    /// The kinds of request that the workload may send.
+    pub(crate) requests: &'a [RequestKind],
+    /// The scenario's `workload` value, if it has one.
+    pub(crate) workload: Option<&'a SyntaxNode>,
     /// The launcher of the program on the command line, if there is one.
     pub(crate) launcher: Option<&'a Arc<dyn Launcher>>,
     /// The part of the scenario that needs a program, if there is no launcher.

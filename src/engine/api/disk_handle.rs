@@ -11,15 +11,18 @@
 //! A handle works only while a handler of its node runs, on that thread, and until the node crashes.
 //! Otherwise its calls return an error, so no destructor writes after a crash.
 //!
-//! Limits: reads come from the page cache, and take no time. The disk has one directory; a `/` is a
-//! part of a file's name.
+//! Limits: reads come from the page cache, and take no time. Under the file system `Simple`, the disk
+//! has one directory, and a `/` is a part of a file's name.
 //!
 //! [`Ctx::write_file`]: super::context::Ctx::write_file
 
-use crate::engine::storage::{
-    disk::OpenFile,
-    session::{Call, Owner, Reply},
-    tape,
+use crate::{
+    base::ids::NodeId,
+    engine::storage::{
+        disk::{Disk, OpenFile, Preview},
+        session::{self, Call, CallError, Faults, Owner, Reply},
+        tape,
+    },
 };
 use serde::{Serialize, Serializer};
 use std::{
@@ -38,7 +41,8 @@ pub struct DiskHandle {
     pub(super) owner: Owner,
 }
 
-/// An open file. It follows its file through a rename, and still works after a removal.
+/// An open file. It follows its file through a rename, and still works after a removal. A removed file
+/// is freed with its last handle.
 ///
 /// A write or a change of length is durable only after [`FileHandle::sync`]. `Write::flush` does not
 /// sync. A clone has a position of its own.
@@ -48,28 +52,30 @@ pub struct FileHandle {
     position: u64,
     /// Lets the model checker notice a handle that the copies of a node share.
     last_use: AtomicU64,
+    /// Whether the disk counts this handle. One in a copy of a node stands for its original instead.
+    is_counted: bool,
 }
 
 impl DiskHandle {
-    /// Opens a file for reading and writing, and creates it if it does not exist.
+    /// Opens a file for reading and writing, and creates it and its directories if they do not exist.
     pub fn open(&self, path: &str) -> io::Result<FileHandle> {
         let Reply::File(file) = self.call(Call::Open(path))? else {
             unreachable!("opening returns a file");
         };
-        Ok(FileHandle { owner: self.owner, file, position: 0, last_use: AtomicU64::new(0) })
+        Ok(FileHandle::new(self.owner, file, 0))
     }
 
-    /// Returns whether a file exists.
+    /// Returns whether a file or a directory exists.
     pub fn exists(&self, path: &str) -> io::Result<bool> {
         Ok(self.call(Call::Exists(path))? == Reply::Number(1))
     }
 
-    /// Atomically renames a file, replacing any file of the new name.
+    /// Atomically renames a file or a directory, replacing any file of the new name.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.call(Call::Rename(from, to)).map(drop)
     }
 
-    /// Removes a file.
+    /// Removes a file, or an empty directory.
     pub fn remove(&self, path: &str) -> io::Result<()> {
         self.call(Call::Remove(path)).map(drop)
     }
@@ -82,17 +88,43 @@ impl DiskHandle {
         Ok(paths)
     }
 
-    /// Makes all earlier creations, renames and removals durable.
+    /// Makes all earlier creations, renames and removals durable, in every directory.
     pub fn sync_dir(&self) -> io::Result<()> {
         self.call(Call::Sync(None)).map(drop)
     }
 
+    /// Syncs one directory, as `fsync` does; `"."` is the root. Under the file system `Posix`, that
+    /// makes only the changes to its own entries durable. The others treat it like [`Self::sync_dir`].
+    pub fn sync_dir_at(&self, path: &str) -> io::Result<()> {
+        self.call(Call::SyncDirectory(path)).map(drop)
+    }
+
+    /// Calls `work` with a disk that belongs to no run. It must not unwind.
+    pub(crate) fn with_empty_disk<T>(work: impl FnOnce(&Self) -> T) -> T {
+        assert!(!session::is_active(), "no handler is running");
+        let owner = Owner { node: NodeId(0), incarnation: u16::MAX };
+        session::begin(owner, Disk::default(), Preview::new(), Faults::default(), false);
+        let result = work(&Self { owner });
+        session::end();
+        result
+    }
+
+    /// Performs any call, also one that only a traced program makes.
+    pub(crate) fn perform(&self, call: Call<'_>) -> Result<Reply, CallError> {
+        tape::call(self.owner, call, &mut 0)
+    }
+
     fn call(&self, call: Call<'_>) -> io::Result<Reply> {
-        Ok(tape::call(self.owner, call, &mut 0)?)
+        Ok(self.perform(call)?)
     }
 }
 
 impl FileHandle {
+    fn new(owner: Owner, file: OpenFile, position: u64) -> Self {
+        let is_counted = !tape::is_replaying() && session::open_handle(owner, file.id);
+        Self { owner, file, position, last_use: AtomicU64::new(0), is_counted }
+    }
+
     /// Reads at an offset, and returns the number of bytes. It is smaller than the buffer only at the
     /// end of the file.
     pub fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
@@ -111,10 +143,22 @@ impl FileHandle {
         Ok(())
     }
 
-    /// Writes all bytes at an offset, or none. A gap before them is filled with zeros. On a full disk,
-    /// a write that extends the file fails with `StorageFull`.
+    /// Writes all bytes at an offset, or fails. A gap before them reads as zeros. On a full disk, a
+    /// write that needs space fails with `StorageFull`. Under the file systems `Ext4` and `Posix`, it
+    /// may have written its first part.
     pub fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.call(Call::Write { file: self.file, offset, bytes }).map(drop)
+        match self.write_some(bytes, offset)? == bytes.len() {
+            true => Ok(()),
+            false => Err(CallError::Full.into()),
+        }
+    }
+
+    /// Writes the bytes that fit on the disk, and returns their number.
+    fn write_some(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
+        match self.call(Call::Write { file: self.file, offset, bytes })? {
+            Reply::Number(count) => Ok(count as usize),
+            _ => Ok(bytes.len()),
+        }
     }
 
     /// Truncates the file, or extends it with zeros.
@@ -135,7 +179,7 @@ impl FileHandle {
         Ok(self.len()? == 0)
     }
 
-    /// Makes the file's content and length durable, but not its name.
+    /// Makes the file's content and length durable. Only the file system `Ext4` also saves its name.
     ///
     /// As on Linux, a sync that fails marks its pages clean. A retry then succeeds without writing them.
     pub fn sync(&self) -> io::Result<()> {
@@ -164,10 +208,11 @@ impl io::Read for FileHandle {
 }
 
 impl io::Write for FileHandle {
+    /// Under the file systems `Ext4` and `Posix`, a full disk can make the count short.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_at(bytes, self.position)?;
-        self.position += bytes.len() as u64;
-        Ok(bytes.len())
+        let count = self.write_some(bytes, self.position)?;
+        self.position += count as u64;
+        Ok(count)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -190,7 +235,15 @@ impl io::Seek for FileHandle {
 
 impl Clone for FileHandle {
     fn clone(&self) -> Self {
-        Self { last_use: AtomicU64::new(0), ..*self }
+        Self::new(self.owner, self.file, self.position)
+    }
+}
+
+impl Drop for FileHandle {
+    fn drop(&mut self) {
+        if self.is_counted {
+            session::close_handle(self.owner, self.file.id);
+        }
     }
 }
 

@@ -8,7 +8,7 @@
 //! Only the command line implements these traits, and only for a command that it was given. No
 //! lower layer can name a program, so no file can start one.
 
-use super::context::Ctx;
+use super::{context::Ctx, tracer::Tracer};
 use crate::engine::{events::named::PRINT_EVENT, prelude::*};
 use std::{
     fmt::{self, Debug},
@@ -25,6 +25,20 @@ pub(crate) trait Launcher: Debug + Send + Sync {
 
     /// Stops the whole command with an error, because further runs would fail in the same way.
     fn abort(&self, message: String);
+
+    /// Fails if the program cannot be traced. The error completes "the program …", and its second
+    /// line has the fix.
+    fn check_tracing(&self) -> Result<(), String> {
+        Err("cannot be traced here\nrun the scenario from the command line".to_owned())
+    }
+
+    /// Returns the tracer of one run. It ignores the files whose names have one of these endings.
+    fn tracer(&self, _volatile: &[String]) -> Box<dyn Tracer> {
+        unreachable!("the loader has checked that the program can be traced")
+    }
+
+    /// Adds a warning, which is printed when the command ends.
+    fn warn(&self, _text: String) {}
 
     /// Keeps a child that a thread no longer needs, until the command ends or `take` returns it.
     fn keep(&self, _child: IdleChild) {}

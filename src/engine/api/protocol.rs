@@ -188,6 +188,13 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     #[doc(hidden)]
     fn on_end(&mut self, _config: &Self::Config, _end: Time, _facts: &mut Facts) {}
 
+    /// Ends the node's traced process after a complete run. Returns the reason if the simulated disk
+    /// has missed one of its changes.
+    #[doc(hidden)]
+    fn end_traced_process(&mut self) -> Option<String> {
+        None
+    }
+
     /// Translates a log record into the protocol-independent events (`Fact`) that checkers
     /// consume.
     fn facts(_record: &Self::Record, _facts: &mut Facts) {}

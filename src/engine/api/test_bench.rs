@@ -189,9 +189,7 @@ impl<P: Protocol> Bench<P> {
             Effect::ReplyCustom(custom) => BenchEffect::Reply(custom.0, custom.1),
             Effect::File(effect) => BenchEffect::File(effect.to_string()),
             Effect::Call(call) => match *call {
-                HandleEffect::Sync { file, .. } => {
-                    BenchEffect::Sync("", HandleEffect::sync_target(file).to_string())
-                }
+                HandleEffect::Sync { target, .. } => BenchEffect::Sync("", target.to_string()),
                 other => BenchEffect::File(other.to_string()),
             },
             Effect::Sync(step, target, _) => BenchEffect::Sync(name(step), target.to_string()),

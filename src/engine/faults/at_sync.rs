@@ -16,7 +16,8 @@ impl Core {
     pub(crate) fn fail_force(&mut self, node: NodeId, job: AsyncJob, failure: PendingSyncFailure) {
         if matches!(job, AsyncJob::Log(_)) {
             let mode = self.setup.geometry.failed_sync;
-            self.storage(node).fail_job(job, mode);
+            let stamp = self.stamp();
+            self.storage(node).fail_job(job, mode, stamp);
         }
         self.crash(node, self.crash_after_failed_sync(failure));
     }

@@ -496,6 +496,7 @@ impl Core {
             CrashMode::KeepCache => {
                 let now = self.now();
                 self.storage(node).crash_process(now);
+                self.cut_killed_write(node, forcing);
                 SurvivingData::default()
             }
             CrashMode::Keep | CrashMode::Wipe => self.lose_power(node, &crash),
@@ -568,7 +569,6 @@ impl Core {
             self.count_fake_sync_loss(node);
         }
         let files = self.crash_files(node, crash, key);
-        self.storage(node).disk_mut().drop_page_cache();
         let counts = &mut self.observer.counters_mut().nodes;
         counts.records_lost += u64::from(log_counts.lost);
         counts.records_kept += u64::from(log_counts.kept);

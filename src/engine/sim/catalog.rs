@@ -58,6 +58,10 @@ pub struct Catalog {
     pub(crate) events: Vec<EventSchema>,
     /// Whether any node runs in the user's program.
     pub(crate) runs_program: bool,
+    /// That program, if its file calls are traced.
+    pub(crate) traced_program: Attachment,
+    /// Whether the trace hash omits the bytes that disk handles write.
+    pub(crate) has_varying_bytes: bool,
     /// Whether all messages and state are the JSON of a user's program, which is shown as is.
     pub(crate) is_all_users_text: bool,
     /// Whether calls travel over TCP.
@@ -102,6 +106,8 @@ impl Catalog {
             is_users: false,
             events: Vec::new(),
             runs_program: false,
+            traced_program: Attachment::default(),
+            has_varying_bytes: false,
             is_all_users_text: false,
             uses_tcp: false,
             heartbeat: None,
@@ -130,6 +136,7 @@ impl Catalog {
         let labels =
             [Labels::of::<P::Message>(), Labels::of::<P::Record>(), Labels::of::<P::Timer>()];
         let declared = P::declarations(config);
+        let is_users = is_users || !declared.traced_program.is_empty();
         let mut words = custom_types(P::UNDERSTANDS, P::WORDS);
         words.retain(|info| !declared.unused_types.contains(info));
         let catalog = Self::new(P::topology(config), labels, P::Step::ALL, declared);
@@ -183,6 +190,8 @@ impl Catalog {
             is_users: false,
             events: declared.events,
             runs_program: declared.runs_program,
+            traced_program: declared.traced_program,
+            has_varying_bytes: declared.has_varying_bytes,
             is_all_users_text: declared.is_all_users_text,
             uses_tcp: declared.uses_tcp,
             heartbeat: declared.heartbeat,

@@ -418,6 +418,10 @@ impl Core {
     }
 
     pub(super) fn perform(&mut self, node: NodeId, effect: Effect) -> (HandlerFlow, u16) {
+        if self.has_sessions && !matches!(&effect, Effect::Call(call) if call.may_interrupt_write())
+        {
+            self.storage(node).disk_mut().finish_write();
+        }
         let flow = match effect {
             Effect::Send(to, message) => {
                 let digest = self.payloads.digest(Payload::Message(message));

@@ -28,7 +28,7 @@ pub(crate) enum MemoryLimit {
     MessagesInFlight,
     RecordedEvents,
     RecordedText,
-    /// The total length of a node's files.
+    /// The bytes in a node's files, or the length of one.
     Disk,
     /// This many steps of work.
     Work(u64),
@@ -36,6 +36,8 @@ pub(crate) enum MemoryLimit {
     Sql(crate::base::symbol::Symbol),
     /// The run has left the states that the protocol's assumptions allow.
     Assumption,
+    /// A traced program has done what the simulated disk does not model, for this reason.
+    Unmodelled(crate::base::symbol::Symbol),
 }
 
 /// The capacity of a full recording.

@@ -24,6 +24,7 @@ use crate::{
         settings::{Defaults, SettingsSchema},
         text::{decode::NamedValue, diagnostic::Diagnostic},
     },
+    engine::storage::disk::FileTree,
     engine::{
         api::{
             card::Card,
@@ -243,10 +244,10 @@ pub trait Simulation {
     fn has_disk_handle(&self) -> bool {
         false
     }
-    /// Returns the path and the content of each file of a node, as a read would find them.
+    /// Returns the files and directories of a node, as a read would find them.
     #[doc(hidden)]
-    fn files(&self, _node: NodeId) -> Vec<(String, Vec<u8>)> {
-        Vec::new()
+    fn files(&self, _node: NodeId) -> FileTree {
+        FileTree::default()
     }
     /// Returns the digest of the current state.
     fn digest(&self) -> u128;
@@ -518,9 +519,8 @@ impl<P: Protocol> Simulation for World<P> {
     fn has_disk_handle(&self) -> bool {
         self.core.runtimes.iter().any(|runtime| runtime.storage.disk().has_handle)
     }
-    fn files(&self, node: NodeId) -> Vec<(String, Vec<u8>)> {
-        let files = self.core.runtimes[usize::from(node.0)].storage.disk().cached_files();
-        files.into_iter().map(|(name, bytes)| (name.to_string(), bytes.to_vec())).collect()
+    fn files(&self, node: NodeId) -> FileTree {
+        self.core.runtimes[usize::from(node.0)].storage.disk().tree()
     }
     fn digest(&self) -> u128 {
         Self::digest(self)

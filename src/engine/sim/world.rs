@@ -134,7 +134,7 @@ impl<P: Protocol> World<P> {
         let unwatched = AtomicU64::new(0);
         let poll_at = section.poll_at().unwrap_or(&unwatched);
         poll_at.store(cancel::next_poll(self.counters().events), Relaxed);
-        let outcome = loop {
+        let mut outcome = loop {
             if !self.core.observer.signals().is_empty() {
                 self.core.observer.flush_signals(sink);
             }
@@ -164,6 +164,13 @@ impl<P: Protocol> World<P> {
             self.core.observer.trace_mut().stop_at(MemoryLimit::RecordedEvents);
         }
         let end = self.core.end;
+        if until >= end
+            && outcome == StopReason::Finished
+            && let Some(reason) = self.states.iter_mut().find_map(P::end_traced_process)
+        {
+            self.core.observer.trace_mut().stop_at(MemoryLimit::Unmodelled(reason.as_str().into()));
+            outcome = StopReason::LimitReached;
+        }
         if until >= end {
             self.core.signal_active_outage();
             self.core.watch(Progress::Ended);

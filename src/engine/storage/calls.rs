@@ -9,39 +9,90 @@
 
 use super::{
     device::{FileEffect, SyncTarget},
-    disk::{FileName, OpenFile},
+    disk::{FileId, FileName, OpenFile},
+    outcome::ShortWrite,
 };
-use crate::engine::{
-    faults::{
-        SurvivingData,
-        pending::{PendingCrash, PendingSyncFailure},
-    },
-    prelude::*,
-    sim::{
-        effects::{HandlerFlow, UNNAMED_STEP},
-        node::FORCING,
+use crate::{
+    base::draws::below,
+    engine::{
+        faults::{
+            SurvivingData,
+            pending::{PendingCrash, PendingSyncFailure},
+            script::ChoiceKind,
+        },
+        prelude::*,
+        sim::{
+            effects::{HandlerFlow, UNNAMED_STEP},
+            node::FORCING,
+        },
     },
 };
 use serde::Serialize;
-use std::fmt;
+use std::{fmt, ops::Range};
+
+/// What a handle's sync covers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) enum CalledSync {
+    /// All directories.
+    Names,
+    File(OpenFile),
+    /// Whole pages of a file, as for `msync` and `O_DSYNC`.
+    Pages(OpenFile, Range<u32>),
+    Directory(OpenFile),
+}
+
+impl CalledSync {
+    /// Returns the file whose content it writes.
+    pub(super) fn file(&self) -> Option<FileId> {
+        match self {
+            Self::File(file) | Self::Pages(file, _) => Some(file.id),
+            Self::Names | Self::Directory(_) => None,
+        }
+    }
+
+    pub(super) fn pages(&self) -> Option<Range<u32>> {
+        let Self::Pages(_, pages) = self else { return None };
+        Some(pages.clone())
+    }
+
+    pub(super) fn directory(&self) -> Option<FileId> {
+        let Self::Directory(directory) = self else { return None };
+        Some(directory.id)
+    }
+}
+
+impl fmt::Display for CalledSync {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Names => SyncTarget::Directory.fmt(f),
+            Self::File(file) => file.name.fmt(f),
+            Self::Pages(file, pages) => write!(f, "{}[{pages:?}]", file.name),
+            Self::Directory(directory) => write!(f, "the directory {}", directory.name),
+        }
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) enum HandleEffect {
     Change(FileEffect),
-    /// Of the directory for `None`.
     Sync {
-        file: Option<OpenFile>,
+        target: CalledSync,
         fails: bool,
     },
-    /// A file could not grow.
+    /// A file could not grow, or be created.
     NoSpace(FileName),
     /// The process ends because of an error.
     Stop,
+    /// A full disk has taken only a part of the preceding write.
+    ShortWrite(ShortWrite),
+    /// The process closes its storage engine, and will open it again.
+    Close,
 }
 
 impl HandleEffect {
-    pub(crate) fn sync_target(file: Option<OpenFile>) -> SyncTarget {
-        file.map_or(SyncTarget::Directory, |file| SyncTarget::File(file.name))
+    /// Returns whether the process can do this before a preceding write has visibly returned.
+    pub(crate) fn may_interrupt_write(&self) -> bool {
+        matches!(self, Self::Change(FileEffect::WriteOpen(..)) | Self::Sync { .. })
     }
 }
 
@@ -49,8 +100,10 @@ impl fmt::Display for HandleEffect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Change(effect) => effect.fmt(f),
-            Self::Sync { file, .. } => write!(f, "syncs {}", Self::sync_target(*file)),
+            Self::Sync { target, .. } => write!(f, "syncs {target}"),
+            Self::ShortWrite(write) => write!(f, "has written {}: the disk is full", write.noun()),
             Self::NoSpace(name) => write!(f, "cannot extend {name}: the disk is full"),
+            Self::Close => f.write_str("closes its engine"),
             Self::Stop => f.write_str("stops after an error of its disk"),
         }
     }
@@ -92,12 +145,23 @@ impl Core {
                 self.storage(node).disk_mut().apply(&change, stamp);
                 HandlerFlow::Continue
             }
-            HandleEffect::Sync { file, fails } => self.start_called_sync(node, file, fails),
-            HandleEffect::NoSpace(_) => {
+            HandleEffect::Sync { target, fails } => self.start_called_sync(node, &target, fails),
+            HandleEffect::NoSpace(_) | HandleEffect::ShortWrite(_) => {
                 let ends = (node.into(), node.into());
                 self.trace_event(TraceKind::FileWrite, ends, u16::MAX, 0, || effect.to_string());
+                if let HandleEffect::ShortWrite(write) = effect {
+                    self.record_short_write(write);
+                }
                 if let Some((_, rule)) = self.storage(node).calls.full {
                     self.count_fault_effect(rule);
+                }
+                HandlerFlow::Continue
+            }
+            HandleEffect::Close => {
+                let event = self
+                    .trace_file_event(node, TraceKind::FileWrite, u16::MAX, || effect.to_string());
+                if self.observer.is_recording() {
+                    self.observer.trace_mut().details_mut().closes.push(event);
                 }
                 HandlerFlow::Continue
             }
@@ -109,23 +173,51 @@ impl Core {
         }
     }
 
-    fn start_called_sync(
-        &mut self,
-        node: NodeId,
-        file: Option<OpenFile>,
-        fails: bool,
-    ) -> HandlerFlow {
+    fn start_called_sync(&mut self, node: NodeId, target: &CalledSync, fails: bool) -> HandlerFlow {
         self.runtime(node).status |= FORCING;
-        let text = || HandleEffect::sync_target(file).to_string();
-        self.trace_file_event(node, TraceKind::Sync, UNNAMED_STEP, text);
+        self.trace_file_event(node, TraceKind::Sync, UNNAMED_STEP, || target.to_string());
         let storage = self.storage(node);
         storage.calls.is_sync_failing = Some(fails);
-        let job = match file {
-            Some(file) => AsyncJob::File(file.id, storage.disk().written(file.id)),
+        let job = match target.file() {
+            Some(file) => AsyncJob::File(file, storage.disk().written(file)),
             None => AsyncJob::Directory(storage.disk().changed()),
         };
-        self.start_sync(node, job, UNNAMED_STEP);
+        self.start_sync_of(node, job, UNNAMED_STEP, Some(target));
         HandlerFlow::Wait(job, u16::MAX)
+    }
+
+    /// Lets the kill of a process cut its latest write. Its syncs must have been cancelled.
+    pub(crate) fn cut_killed_write(&mut self, node: NodeId, was_in_handler: bool) {
+        let cuts = u64::from(self.storage(node).disk().cut_count());
+        if cuts > 0 && was_in_handler {
+            // Half of the kills come after the write, so that they still test what follows it.
+            let draw = |random| (below(random, 2 * cuts) + 1).saturating_sub(cuts);
+            let pages = self.choose_cut(cuts + 1).unwrap_or_else(|| {
+                self.draw_choice(node, "pages before the kill", Topic::NONE, ChoiceKind::Free, draw)
+            });
+            if pages > 0 {
+                let disk = self.storage(node).disk_mut();
+                let (file, range, end) = disk.cut_last_write(pages.min(cuts) as u32);
+                let write = ShortWrite { file: file.name, range, end, is_killed: true };
+                let text = || format!("has written {} when it is killed", write.noun());
+                self.trace_file_event(node, TraceKind::FileWrite, u16::MAX, text);
+                self.record_short_write(write);
+            }
+        }
+        let disk = self.storage(node).disk_mut();
+        disk.finish_write();
+        if disk.has_handle {
+            disk.free_unlinked_files();
+        }
+    }
+
+    /// Records the write whose event has just been traced.
+    fn record_short_write(&mut self, write: ShortWrite) {
+        if self.observer.is_recording() {
+            let trace = self.observer.trace_mut();
+            let event = trace.latest();
+            trace.details_mut().short_writes.push((event, write));
+        }
     }
 
     /// Ends a sync whose call has returned an error, and performs what the code did next.

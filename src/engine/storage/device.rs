@@ -17,7 +17,7 @@ use crate::{
     engine::{faults::DiskFault, prelude::*},
 };
 use serde::Serialize;
-use std::fmt;
+use std::{fmt, ops::Range};
 
 /// An operation that deferred effects can wait for, with the position reached on completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -61,6 +61,9 @@ pub(crate) enum FileEffect {
     /// A write through a handle, which follows its file through a rename.
     WriteOpen(OpenFile, u32, Bytes),
     SetLength(OpenFile, u32),
+    MakeDirectory(FileName),
+    /// Allocates the blocks of a range, as `fallocate` does. The length stays.
+    Reserve(OpenFile, Range<u32>),
 }
 
 impl fmt::Display for SyncTarget {
@@ -85,6 +88,8 @@ impl fmt::Display for FileEffect {
             Self::SetLength(file, length) => {
                 write!(f, "sets the length of {} to {length} bytes", file.name)
             }
+            Self::MakeDirectory(name) => write!(f, "creates the directory {name}"),
+            Self::Reserve(file, range) => write!(f, "reserves space for {}[{range:?}]", file.name),
             Self::Rename(from, to) => write!(f, "renames {from} to {to}"),
             Self::Remove(name) => write!(f, "removes {name}"),
         }

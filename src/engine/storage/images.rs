@@ -10,7 +10,7 @@
 //! is what most recovery bugs need. Choosing by write follows Pillai et al. (OSDI 2014) and Mohan et
 //! al. (OSDI 2018).
 
-use super::disk::SECTOR_BYTES;
+use super::{disk::SECTOR_BYTES, file_system::DiskRules};
 use crate::base::{
     draws::{DrawKey, below},
     order::Order as _,
@@ -25,13 +25,16 @@ const TEAR_RUNS: u32 = 128;
 /// images are quadratic in number.
 const GAPPED_PREFIX_MAX: usize = 16;
 
-/// An unsynced write, as far as its images depend on it. A change of length has an empty range.
+/// An unsynced write, as far as its images depend on it. A change of length or of a name has an
+/// empty range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WriteShape {
     pub(crate) range: Range<u32>,
     /// Whether it extends its file.
     pub(crate) grows: bool,
     pub(crate) atomic_bytes: u32,
+    /// The earlier end of its file, if its bytes before that can survive without any growth.
+    pub(crate) old_end: Option<u32>,
 }
 
 /// One line of a crash image. A write may have several.
@@ -53,6 +56,7 @@ pub(crate) struct CrashModel {
     /// Whether the scenario sets `disk.failed_sync`. If not, code that stops at the error of a disk
     /// handle restarts only its process, as a real server does.
     pub(crate) states_failed_sync: bool,
+    pub(crate) rules: DiskRules,
     /// The scripted images, by the hash of a fault rule's id.
     pub(crate) scripted: Table<u64, Vec<KeptWrite>>,
 }
@@ -63,6 +67,7 @@ impl Default for CrashModel {
             atomic_bytes: SECTOR_BYTES as u32,
             has_all_images: true,
             states_failed_sync: false,
+            rules: DiskRules::default(),
             scripted: Table::new(),
         }
     }
@@ -75,6 +80,10 @@ impl CrashModel {
 }
 
 impl WriteShape {
+    /// A change that survives whole or not at all.
+    pub(super) const INDIVISIBLE: Self =
+        Self { range: 0..0, grows: false, atomic_bytes: 1, old_end: None };
+
     fn first_unit(&self) -> u32 {
         self.range.start / self.atomic_bytes
     }
@@ -104,6 +113,14 @@ impl WriteShape {
         }
         let unit = self.atomic_bytes;
         start / unit * unit..end.div_ceil(unit).saturating_mul(unit)
+    }
+
+    /// Returns the offsets within the write of the bytes that it has overwritten in the unit at the
+    /// file's earlier end.
+    fn overwritten_tail(&self) -> Option<(u32, u32)> {
+        let old_end = self.old_end.filter(|end| end % self.atomic_bytes != 0)?;
+        let start = self.range.start.max(old_end / self.atomic_bytes * self.atomic_bytes);
+        Some((start - self.range.start, old_end - self.range.start))
     }
 
     fn can_tear(&self) -> bool {
@@ -190,6 +207,11 @@ fn draw_tear(writes: &[WriteShape], index: usize, dice: &mut Dice) -> Vec<KeptWr
     if !write.can_tear() {
         return Vec::from_iter(dice.toss().then(|| KeptWrite::whole(index)));
     }
+    if let Some((_, end)) = write.overwritten_tail()
+        && dice.below(4) == 0
+    {
+        return vec![KeptWrite::parts(index, vec![(0, end)])];
+    }
     if units == 1 || write.grows && dice.below(6) == 0 {
         return vec![KeptWrite::growth(index)];
     }
@@ -267,13 +289,19 @@ fn typical_tears(write: &WriteShape, index: usize) -> Vec<Vec<KeptWrite>> {
     if write.grows {
         tears.push(vec![KeptWrite::growth(index)]);
     }
+    if let Some((_, end)) = write.overwritten_tail() {
+        tears.push(vec![KeptWrite::parts(index, vec![(0, end)])]);
+    }
     tears
 }
 
 /// Returns independent choices that together give every image, or `None` if there are more than
 /// `images_max` combinations. Each choice is a line that an image has or lacks.
 pub(crate) fn all_choices(writes: &[WriteShape], images_max: u64) -> Option<Vec<KeptWrite>> {
-    let count: u64 = writes.iter().map(|it| u64::from(it.unit_count() + u32::from(it.grows))).sum();
+    let choice_count = |write: &WriteShape| {
+        write.unit_count() + u32::from(write.grows) + u32::from(write.overwritten_tail().is_some())
+    };
+    let count: u64 = writes.iter().map(|write| u64::from(choice_count(write))).sum();
     if u64::from(images_max.max(1).ilog2()) < count {
         return None;
     }
@@ -289,6 +317,7 @@ pub(crate) fn all_choices(writes: &[WriteShape], images_max: u64) -> Option<Vec<
         if write.grows {
             choices.push(KeptWrite::growth(index));
         }
+        choices.extend(write.overwritten_tail().map(|part| KeptWrite::parts(index, vec![part])));
     }
     Some(choices)
 }

@@ -7,6 +7,7 @@
 //! These functions connect a node's storage with the scheduler, the fault rules and the trace.
 
 use super::{
+    calls::CalledSync,
     device::{FileEffect, SyncTarget},
     disk::{FileName, SECTOR_BYTES, TransferExtent},
     outcome::FileChange,
@@ -63,6 +64,17 @@ impl Core {
     /// Starts a sync, unless one of the same target is in flight. In that case the next sync covers
     /// all waiters.
     pub(crate) fn start_sync(&mut self, node: NodeId, job: AsyncJob, step: u16) {
+        self.start_sync_of(node, job, step, None);
+    }
+
+    /// Like `start_sync`. If a handle has called it, `called` can limit it to some pages or names.
+    pub(super) fn start_sync_of(
+        &mut self,
+        node: NodeId,
+        job: AsyncJob,
+        step: u16,
+        called: Option<&CalledSync>,
+    ) {
         let model = self.setup.geometry;
         let storage = self.storage(node);
         if storage.is_sync_in_flight(job) {
@@ -71,14 +83,15 @@ impl Core {
         let (target_hash, duration) = match job {
             AsyncJob::File(file, _) => {
                 let name = storage.disk().name_of(file);
-                let extent = storage.disk_mut().start_sync(file);
+                let extent =
+                    storage.disk_mut().start_sync(file, called.and_then(CalledSync::pages));
                 let (duration, seeks) = storage.device_mut().transfer(model, file, extent);
                 self.observer.counters_mut().disk.sectors_written += u64::from(extent.sectors);
                 self.observer.counters_mut().disk.seeks += u64::from(seeks);
                 (name.map_or(file.as_u64(), FileName::draw_key), duration)
             }
             AsyncJob::Directory(_) => {
-                storage.disk_mut().start_directory_sync();
+                storage.disk_mut().start_directory_sync(called.and_then(CalledSync::directory));
                 (3, model.seek)
             }
             _ => unreachable!("only file and directory syncs start here"),
@@ -173,7 +186,8 @@ impl Core {
     /// Fails a sync and marks its data clean.
     pub(crate) fn fail_sync(&mut self, node: NodeId, job: AsyncJob) {
         let mode = self.setup.geometry.failed_sync;
-        self.storage(node).fail_job(job, mode);
+        let stamp = self.stamp();
+        self.storage(node).fail_job(job, mode, stamp);
         self.observer.counters_mut().disk.failed_syncs += 1;
         let target = self.format_sync_target(node, job);
         self.cause = self.trace_file_event(node, TraceKind::SyncFailed, u16::MAX, || target);
@@ -199,9 +213,13 @@ impl Core {
     pub(crate) fn apply_file_effect(&mut self, node: NodeId, effect: FileEffect) -> HandlerFlow {
         self.trace_file_effect(node, &effect);
         if let FileEffect::Write(name, offset, bytes) = &effect {
-            let end = offset + bytes.len() as u32;
-            let grows = self.storage(node).disk().length(*name).unwrap_or(0) < end;
-            if grows && !self.has_room(node) {
+            let range = *offset..offset + bytes.len() as u32;
+            let disk = self.storage(node).disk();
+            let needs_space = match disk.find(*name).filter(|_| disk.rules.is_real()) {
+                Some(file) => !disk.missing_blocks(file, &range).is_empty(),
+                None => disk.length(*name).unwrap_or(0) < range.end,
+            };
+            if needs_space && !self.has_room(node) {
                 return self.fail_write(node);
             }
         }
@@ -213,7 +231,12 @@ impl Core {
     /// The effect must not have been applied yet.
     pub(super) fn trace_file_effect(&mut self, node: NodeId, effect: &FileEffect) {
         let ends = (node.into(), node.into());
-        let content = digest(effect).fold.short();
+        let content = match effect {
+            FileEffect::WriteOpen(file, offset, bytes) if self.catalog.has_varying_bytes => {
+                digest(&(file, offset, bytes.0.len())).fold.short()
+            }
+            _ => digest(effect).fold.short(),
+        };
         self.trace_event(TraceKind::FileWrite, ends, u16::MAX, content, || effect.to_string());
         if !self.observer.is_recording() {
             return;
@@ -224,7 +247,8 @@ impl Core {
             name: None,
         };
         let change = match *effect {
-            FileEffect::Create(name) => FileChange::Create(name),
+            FileEffect::Create(name) | FileEffect::MakeDirectory(name) => FileChange::Create(name),
+            FileEffect::Reserve(..) => return,
             FileEffect::Write(name, offset, ref bytes) => write(name, offset, bytes),
             FileEffect::WriteOpen(file, offset, ref bytes) => write(file.name, offset, &bytes.0),
             FileEffect::SetLength(file, to) => {

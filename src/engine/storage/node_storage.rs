@@ -11,7 +11,7 @@
 use super::{
     calls::CallState,
     device::{DiskDevice, FailedSync},
-    disk::Disk,
+    disk::{Disk, Stamp},
     log::{Log, WriteMode},
 };
 use crate::{
@@ -186,12 +186,12 @@ impl NodeStorage {
     }
 
     /// Fails a force or sync, and marks its data clean.
-    pub(crate) fn fail_job(&mut self, job: AsyncJob, mode: FailedSync) {
+    pub(crate) fn fail_job(&mut self, job: AsyncJob, mode: FailedSync, stamp: Stamp) {
         match (job, mode) {
             (AsyncJob::Log(_), FailedSync::LostWithTheNode) => {}
             (AsyncJob::Log(_), FailedSync::ReadAsNew) => self.log.leave_gap(),
             (AsyncJob::Log(_), FailedSync::ReadAsOld) => _ = self.log.crash_keeping(0),
-            (AsyncJob::File(file, _), _) => self.disk.fail_sync(file, mode),
+            (AsyncJob::File(file, _), _) => self.disk.fail_sync(file, mode, stamp),
             (AsyncJob::Directory(_), _) => self.disk.fail_directory_sync(mode),
             _ => unreachable!("only forces and syncs fail"),
         }

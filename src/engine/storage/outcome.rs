@@ -25,6 +25,12 @@ pub(crate) type WriteNamer = fn(FileName, u32, &[u8]) -> Option<String>;
 pub(crate) struct ByteRanges(Vec<Range<u32>>);
 
 impl ByteRanges {
+    pub(crate) fn of(range: Range<u32>) -> Self {
+        let mut ranges = Self::default();
+        ranges.insert(range);
+        ranges
+    }
+
     pub(crate) fn insert(&mut self, mut range: Range<u32>) {
         if range.is_empty() {
             return;
@@ -48,11 +54,12 @@ impl ByteRanges {
     pub(super) fn within(&self, bounds: &Range<u32>) -> Self {
         let first = self.0.partition_point(|known| known.end <= bounds.start);
         let overlapping = self.0[first..].iter().take_while(|known| known.start < bounds.end);
-        Self(overlapping.map(|it| it.start.max(bounds.start)..it.end.min(bounds.end)).collect())
+        let clipped = overlapping.map(|it| it.start.max(bounds.start)..it.end.min(bounds.end));
+        Self(clipped.filter(|range| !range.is_empty()).collect())
     }
 
     /// Returns the rest of `bounds`, which must include all ranges.
-    fn gaps(&self, bounds: &Range<u32>) -> Self {
+    pub(super) fn gaps(&self, bounds: &Range<u32>) -> Self {
         let mut gaps = Self::default();
         let mut start = bounds.start;
         for range in self.iter() {
@@ -118,7 +125,8 @@ impl FileChange {
 pub(crate) enum Fate {
     Kept,
     Lost,
-    /// With `has_grown`, the file reaches the end of the write, and has zeros in place of the rest.
+    /// With `has_grown`, the file reaches the end of the write, and has zeros or noise in place of
+    /// the rest.
     Torn {
         kept: ByteRanges,
         has_grown: bool,
@@ -130,6 +138,26 @@ pub(crate) struct UnsyncedChange {
     pub(crate) event: EventId,
     pub(crate) change: FileChange,
     pub(crate) fate: Fate,
+}
+
+/// A write that has stopped before its end.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+pub(crate) struct ShortWrite {
+    pub(crate) file: FileName,
+    /// The range that it was to write.
+    pub(crate) range: Range<u32>,
+    /// The end of the part that it has written.
+    pub(crate) end: u32,
+    /// Whether a kill has stopped it, instead of a full disk.
+    pub(crate) is_killed: bool,
+}
+
+impl ShortWrite {
+    /// Returns a noun phrase: `only 96 of the 230 bytes of log[4000..4230]`.
+    pub(crate) fn noun(&self) -> String {
+        let Self { file, range, end, .. } = self;
+        format!("only {} of the {} bytes of {file}[{range:?}]", end - range.start, range.len())
+    }
 }
 
 /// A power failure of a node that had unsynced changes to its files.

@@ -9,10 +9,14 @@
 //! handle only names a node and its boot. It therefore dies with a crash, fails on another thread and
 //! between handlers, and in a copy of a world refers to that copy's disk.
 
+mod paths;
+mod space;
+
 use super::{
-    calls::HandleEffect,
+    calls::{CalledSync, HandleEffect},
     device::FileEffect,
-    disk::{Bytes, Disk, FileName, OpenFile, Preview},
+    disk::{Bytes, Disk, FileId, FileName, FileTree, OpenFile, Preview},
+    file_system::PAGE_BYTES,
 };
 use crate::base::ids::NodeId;
 use std::{
@@ -21,8 +25,11 @@ use std::{
     ops::Range,
 };
 
-/// The limit on the total length of a node's files. A run needs about four times as much memory.
+/// The limit on the bytes in a node's files, without their holes. A run needs about four times as much
+/// memory.
 pub const DISK_BYTES_MAX: u64 = 256 << 20;
+/// The limit on the length of a file. Offsets have 32 bits, also when they are rounded up to a unit.
+pub(crate) const FILE_BYTES_MAX: u64 = 3 << 30;
 const PATH_BYTES_MAX: usize = 1024;
 
 std::thread_local! {
@@ -44,7 +51,7 @@ pub(crate) enum Call<'a> {
     Rename(&'a str, &'a str),
     Remove(&'a str),
     List,
-    /// Of the directory for `None`.
+    /// Of all directories for `None`.
     Sync(Option<OpenFile>),
     Read {
         file: OpenFile,
@@ -58,6 +65,25 @@ pub(crate) enum Call<'a> {
     },
     Length(OpenFile),
     SetLength(OpenFile, u64),
+    SyncDirectory(&'a str),
+    MakeDirectory(&'a str),
+    /// Of the pages that a range of bytes touches.
+    SyncRange {
+        file: OpenFile,
+        offset: u64,
+        length: u64,
+    },
+    Reserve {
+        file: OpenFile,
+        offset: u64,
+        length: u64,
+    },
+    /// A write through a map.
+    Store {
+        file: OpenFile,
+        offset: u64,
+        bytes: &'a [u8],
+    },
 }
 
 /// The result of a call that succeeds.
@@ -80,7 +106,11 @@ pub(crate) enum CallError {
     NotFound,
     #[error("a path needs 1 to {PATH_BYTES_MAX} bytes, and has no `..` and no control character")]
     InvalidPath,
-    #[error("the files of a simulated disk hold at most {} MiB", DISK_BYTES_MAX >> 20)]
+    #[error(
+        "the files of a simulated disk hold at most {} MiB, and none is longer than {} GiB",
+        DISK_BYTES_MAX >> 20,
+        FILE_BYTES_MAX >> 30
+    )]
     TooLarge,
     #[error("a disk handle works only inside a handler of its node, and on that handler's thread")]
     OutsideHandler,
@@ -88,6 +118,14 @@ pub(crate) enum CallError {
     Dead,
     #[error("the replay of a `Replayable` has made another call than the original")]
     Diverged,
+    #[error("the path is that of a directory")]
+    IsDirectory,
+    #[error("a file is in the place of a directory")]
+    NotDirectory,
+    #[error("the directory is not empty")]
+    NotEmpty,
+    #[error("a directory cannot move into itself")]
+    IntoItself,
 }
 
 impl From<CallError> for io::Error {
@@ -95,7 +133,10 @@ impl From<CallError> for io::Error {
         let kind = match error {
             CallError::Full => io::ErrorKind::StorageFull,
             CallError::NotFound => io::ErrorKind::NotFound,
-            CallError::InvalidPath => io::ErrorKind::InvalidInput,
+            CallError::InvalidPath | CallError::IntoItself => io::ErrorKind::InvalidInput,
+            CallError::IsDirectory => io::ErrorKind::IsADirectory,
+            CallError::NotDirectory => io::ErrorKind::NotADirectory,
+            CallError::NotEmpty => io::ErrorKind::DirectoryNotEmpty,
             CallError::TooLarge => io::ErrorKind::FileTooLarge,
             _ => io::ErrorKind::Other,
         };
@@ -109,6 +150,8 @@ pub(crate) struct Faults {
     /// The number of syncs that succeed before one fails, if one is to fail.
     pub(crate) syncs_before_failure: Option<u32>,
     pub(crate) is_full: bool,
+    /// A draw that decides how many of its new blocks a write gets from a full disk.
+    pub(crate) free_blocks: u32,
 }
 
 /// What has gone wrong during a handler.
@@ -172,6 +215,23 @@ pub(crate) fn is_active() -> bool {
     with_current(|_| ()).is_some()
 }
 
+/// Counts a new handle of a file. Returns `false` outside the handlers of its owner.
+pub(crate) fn open_handle(owner: Owner, file: FileId) -> bool {
+    let count =
+        |session: &mut Session| (session.owner == owner).then(|| session.disk.open_handle(file));
+    with_current(count).flatten().is_some()
+}
+
+/// Forgets a handle that was counted. Outside the handlers of its owner, the disk may belong to a copy
+/// of the world, so the file stays open until the next crash.
+pub(crate) fn close_handle(owner: Owner, file: FileId) {
+    with_current(|session| {
+        if session.owner == owner {
+            session.disk.close_handle(file);
+        }
+    });
+}
+
 /// Performs a call. `last_use` is the number of the last session that has used its handle, or 0.
 pub(super) fn call(owner: Owner, call: Call<'_>, last_use: &mut u64) -> Result<Reply, CallError> {
     let result = with_current(|session| {
@@ -206,60 +266,41 @@ impl Session {
         Reply::Done
     }
 
+    /// Returns all files and directories, and counts them as read.
+    pub(crate) fn read_tree(&mut self) -> FileTree {
+        for name in self.disk.names().collect::<Vec<_>>() {
+            let id = self.disk.find(name).expect("the name was just listed");
+            let length = self.disk.open_length(id).unwrap_or(0);
+            self.note_read(OpenFile { id, name }, 0..length);
+        }
+        self.disk.tree()
+    }
+
     fn perform(&mut self, call: Call<'_>) -> Result<Reply, CallError> {
         match call {
-            Call::Open(path) => {
-                let name = self.name(path)?;
-                if self.disk.find(name).is_none() {
-                    self.change(FileEffect::Create(name));
-                }
-                let id = self.disk.find(name).expect("the file was just created");
-                Ok(Reply::File(OpenFile { id, name }))
-            }
-            Call::Exists(path) => {
-                Ok(Reply::Number(self.disk.find(self.name(path)?).is_some().into()))
-            }
-            Call::Rename(from, to) => {
-                let effect = FileEffect::Rename(self.existing_name(from)?, self.name(to)?);
-                Ok(self.change(effect))
-            }
-            Call::Remove(path) => Ok(self.change(FileEffect::Remove(self.existing_name(path)?))),
+            Call::Open(path) => self.open(path),
+            Call::MakeDirectory(path) => self.make_directory(path),
+            Call::Exists(path) => self.exists(path),
+            Call::Rename(from, to) => self.rename(from, to),
+            Call::Remove(path) => self.remove(path),
             Call::List => Ok(Reply::Paths(self.disk.names().map(|it| it.to_string()).collect())),
-            Call::Sync(None) => self.sync(None),
-            Call::Sync(Some(file)) => self.sync(Some(self.current(file)?.0)),
-            Call::Read { file, offset, length } => self.read(file, offset, length),
-            Call::Write { bytes: [], .. } => Ok(Reply::Done),
-            Call::Write { file, offset, bytes } => {
-                let (file, _) = self.reserve(file, offset.saturating_add(bytes.len() as u64))?;
-                Ok(self.change(FileEffect::WriteOpen(file, offset as u32, Bytes(bytes.into()))))
+            Call::Sync(None) => self.sync(CalledSync::Names),
+            Call::Sync(Some(file)) => self.sync(CalledSync::File(self.current(file)?.0)),
+            Call::SyncDirectory(path) => self.sync(self.directory_sync(path)?),
+            Call::SyncRange { file, offset, length } => {
+                let within = |offset: u64| offset.min(FILE_BYTES_MAX) as u32;
+                let start = within(offset) / PAGE_BYTES * PAGE_BYTES;
+                let end = within(offset.saturating_add(length)).next_multiple_of(PAGE_BYTES);
+                self.sync(CalledSync::Pages(self.current(file)?.0, start..end))
             }
+            Call::Read { file, offset, length } => self.read(file, offset, length),
+            Call::Write { bytes: [], .. } | Call::Store { bytes: [], .. } => Ok(Reply::Done),
+            Call::Write { file, offset, bytes } => self.write(file, offset, bytes),
+            Call::Store { file, offset, bytes } => self.store(file, offset, bytes),
             Call::Length(file) => Ok(Reply::Number(self.current(file)?.1.into())),
-            Call::SetLength(file, length) => match self.reserve(file, length)? {
-                (_, old_length) if u64::from(old_length) == length => Ok(Reply::Done),
-                (file, _) => Ok(self.change(FileEffect::SetLength(file, length as u32))),
-            },
+            Call::SetLength(file, length) => self.set_length(file, length),
+            Call::Reserve { file, offset, length } => self.reserve(file, offset, length),
         }
-    }
-
-    /// Returns the name for a path, in which `./a//b` and `/a/b` mean `a/b`.
-    fn name(&self, path: &str) -> Result<FileName, CallError> {
-        let parts: Vec<&str> = path.split('/').filter(|part| !["", "."].contains(part)).collect();
-        let is_valid = !parts.is_empty()
-            && path.len() <= PATH_BYTES_MAX
-            && !parts.contains(&"..")
-            && !path.contains(char::is_control);
-        if !is_valid {
-            return Err(CallError::InvalidPath);
-        }
-        let path = parts.join("/");
-        // `FileName::only("log.3")` prints like `FileName::numbered("log", 3)`.
-        let unnumbered = self.disk.names().find(|it| it.number().is_none() && it.word() == path);
-        Ok(unnumbered.unwrap_or_else(|| FileName::of_path(&path)))
-    }
-
-    fn existing_name(&self, path: &str) -> Result<FileName, CallError> {
-        let name = self.name(path)?;
-        self.disk.find(name).map(|_| name).ok_or(CallError::NotFound)
     }
 
     /// Returns an open file with its present name, and its length.
@@ -268,26 +309,15 @@ impl Session {
         Ok((OpenFile { name: self.disk.name_of(file.id).unwrap_or(file.name), ..file }, length))
     }
 
-    /// Like `current`, but fails if the file cannot have this length.
-    fn reserve(&mut self, file: OpenFile, length: u64) -> Result<(OpenFile, u32), CallError> {
-        let (file, old_length) = self.current(file)?;
-        let growth = length.saturating_sub(old_length.into());
-        if growth > 0 && self.disk.total_bytes().saturating_add(growth) > DISK_BYTES_MAX {
-            self.incidents.exceeds_limit = true;
-            return Err(CallError::TooLarge);
-        }
-        if growth > 0 && self.faults.is_full {
-            self.incidents.has_lacked_space = true;
-            self.effects.push(HandleEffect::NoSpace(file.name));
-            return Err(CallError::Full);
-        }
-        Ok((file, old_length))
-    }
-
     fn read(&mut self, file: OpenFile, offset: u64, length: usize) -> Result<Reply, CallError> {
         let (file, file_length) = self.current(file)?;
         let within = |offset: u64| offset.min(file_length.into()) as u32;
         let range = within(offset)..within(offset.saturating_add(length as u64));
+        self.note_read(file, range.clone());
+        Ok(Reply::Data(Bytes(self.disk.read(file.id, range))))
+    }
+
+    fn note_read(&mut self, file: OpenFile, range: Range<u32>) {
         self.exposed_rules.extend(self.disk.expose_bit_flips(file.id, range.clone()));
         if let Some(reads) = self.reads.as_mut().filter(|_| !range.is_empty()) {
             match reads.last_mut() {
@@ -296,18 +326,17 @@ impl Session {
                 {
                     last.end = last.end.max(range.end);
                 }
-                _ => reads.push((file.name, range.clone())),
+                _ => reads.push((file.name, range)),
             }
         }
-        Ok(Reply::Data(Bytes(self.disk.read(file.id, range).into())))
     }
 
-    fn sync(&mut self, file: Option<OpenFile>) -> Result<Reply, CallError> {
+    fn sync(&mut self, target: CalledSync) -> Result<Reply, CallError> {
         let countdown = self.faults.syncs_before_failure;
         let fails = countdown == Some(0);
         self.faults.syncs_before_failure = countdown.and_then(|syncs| syncs.checked_sub(1));
-        self.preview.sync(&mut self.disk, file.map(|file| file.id), fails);
-        self.effects.push(HandleEffect::Sync { file, fails });
+        self.preview.sync(&mut self.disk, &target, fails);
+        self.effects.push(HandleEffect::Sync { target, fails });
         self.incidents.has_failed_sync |= fails;
         if fails { Err(CallError::FailedSync) } else { Ok(Reply::Done) }
     }

@@ -70,6 +70,14 @@ pub(crate) fn replay<T>(tape: Option<&Rc<Tape>>, work: impl FnOnce() -> T) -> T 
     result
 }
 
+/// Returns whether calls are being replayed, and so have no effect.
+pub(crate) fn is_replaying() -> bool {
+    let has_replay = |stack: &RefCell<Vec<Layer>>| {
+        stack.borrow().iter().any(|layer| matches!(layer, Layer::Replaying { .. }))
+    };
+    STACK.try_with(has_replay).unwrap_or(false)
+}
+
 /// Performs or replays a call. `last_use` belongs to its handle; see [`session::call`].
 pub(crate) fn call(owner: Owner, call: Call<'_>, last_use: &mut u64) -> Result<Reply, CallError> {
     let on_tapes = STACK.try_with(|stack| {
@@ -120,5 +128,10 @@ fn signature(call: Call<'_>) -> Signature {
         Call::Write { file, offset, bytes } => [7, file.id.as_u64(), offset, bytes.len() as u64],
         Call::Length(file) => [8, file.id.as_u64(), 0, 0],
         Call::SetLength(file, length) => [9, file.id.as_u64(), length, 0],
+        Call::SyncDirectory(path) => [10, hash_text(path), 0, 0],
+        Call::MakeDirectory(path) => [11, hash_text(path), 0, 0],
+        Call::SyncRange { file, offset, length } => [12, file.id.as_u64(), offset, length],
+        Call::Reserve { file, offset, length } => [13, file.id.as_u64(), offset, length],
+        Call::Store { file, offset, bytes } => [14, file.id.as_u64(), offset, bytes.len() as u64],
     }
 }

@@ -255,6 +255,13 @@ impl Core {
         self.untimed_capture().map(|untimed| untimed.choose(bound))
     }
 
+    /// Returns the model checker's choice of where a kill cuts a write, or `None` in a timed run.
+    pub(crate) fn choose_cut(&mut self, bound: u64) -> Option<u64> {
+        let untimed = self.untimed_capture()?;
+        untimed.details.has_cut_branch = true;
+        Some(untimed.choose(bound))
+    }
+
     /// Returns the model checker's choice of what a crash does to the disk, or `None` in a timed run.
     #[cold]
     pub(crate) fn choose_crash_mode(&mut self) -> Option<CrashMode> {

@@ -196,7 +196,10 @@ impl WorldModel {
         let tail = usize::from(outcome.kept + outcome.lost > 0);
         let files = cache.untimed.image(outcome_id).branch_count;
         let mode = usize::from(cache.untimed.details(outcome_id).has_mode_branch);
+        // A script states where a kill cuts a write as it does a choice.
+        let cut = choices.pop_if(|_| cache.untimed.details(outcome_id).has_cut_branch);
         choices.truncate(choices.len() - mode - tail - files);
+        choices.extend(cut);
         let readings = outcome.readings.iter().rev().map(|index| *index as usize);
         readings.for_each(|index| _ = choices.remove(index));
         PathAction {

@@ -3,9 +3,14 @@
 //! ```text
 //!   Began ──▶ Acknowledged          every later recovery has these writes
 //!     └─crash─▶ Recovered(values)   a recovery may have all of them or none, and later ones must agree
+//!     └─error─▶ Failed              reads and recoveries may have them or not, until the next write
 //! ```
 
-use super::values::{ABSENT, Found};
+use super::{
+    prefixes::History,
+    promises::Durability,
+    values::{ABSENT, Found},
+};
 use crate::base::table::Table;
 use serde::{Deserialize, Serialize};
 
@@ -19,12 +24,37 @@ pub enum Expectation {
     Acknowledged,
     /// A recovery has ended any such call, and has found these values in place of the expected ones.
     Recovered(Vec<(u32, i64)>),
+    /// That call has returned an error, and its caller goes on.
+    Failed,
+    /// A recovery has found a prefix of the calls.
+    #[non_exhaustive]
+    Rewound {
+        /// The number of calls in that prefix.
+        calls: u32,
+        /// The number of calls that every later recovery must have.
+        floor: u32,
+        /// The value of every key.
+        values: Vec<(u32, i64)>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) enum Property {
     CrashConsistency,
     StableRecovery,
+    NoErrors,
+    AtomicCreation,
+}
+
+/// What an engine has lost before it recovers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// It was closed.
+    Nothing,
+    /// Its process has ended.
+    Memory,
+    /// The power has failed.
+    PageCache,
 }
 
 /// A violation, and the keys whose values show it.
@@ -41,6 +71,8 @@ struct Key {
     /// The values that the key could have if no recovery had been seen since its last acknowledged
     /// write: that write's, and those of the unfinished ones since. Empty if there were none.
     alternatives: Vec<i64>,
+    /// The values of the writes that have failed since its last acknowledged one.
+    failed: Vec<i64>,
 }
 
 /// One write of a call that has not returned.
@@ -49,6 +81,8 @@ struct Change {
     key: u32,
     old: i64,
     new: i64,
+    /// Whether a failed write may have given the key another value than `old`.
+    is_uncertain: bool,
 }
 
 /// The result of a recovery that has lost no acknowledged write.
@@ -64,35 +98,87 @@ pub(super) struct Expectations {
     unfinished: Vec<Change>,
     /// The interrupted batches whose keys no later call has written. No recovery may split one.
     interrupted: Vec<Vec<Change>>,
+    /// Whether the engine has acknowledged or recovered a write. Until then, it may still be creating
+    /// its files.
+    has_stored_value: bool,
+    /// All calls, if the engine promises only a prefix of them.
+    history: Option<History>,
 }
 
 impl Expectations {
+    pub(super) fn new(durability: Durability) -> Self {
+        Self {
+            history: (durability == Durability::Prefix).then(History::default),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn has_stored_value(&self) -> bool {
+        self.has_stored_value
+    }
+
+    pub(super) fn has_unfinished_call(&self) -> bool {
+        !self.unfinished.is_empty()
+    }
+
     pub(super) fn apply(&mut self, expectation: Expectation) {
         match expectation {
             Expectation::Began(writes) => {
-                for (key, new) in writes {
+                for &(key, new) in &writes {
                     self.interrupted.retain(|batch| batch.iter().all(|it| it.key != key));
-                    let old = self.keys.entry_or_default(key).value;
-                    self.unfinished.push(Change { key, old, new });
+                    let Key { value: old, ref failed, .. } = *self.keys.entry_or_default(key);
+                    self.unfinished.push(Change {
+                        key,
+                        old,
+                        new,
+                        is_uncertain: !failed.is_empty(),
+                    });
+                }
+                if let Some(history) = &mut self.history {
+                    history.begin(writes);
                 }
             }
             Expectation::Acknowledged => {
+                self.has_stored_value = true;
                 for Change { key, new, .. } in self.unfinished.drain(..) {
-                    self.keys.insert(key, Key { value: new, alternatives: Vec::new() });
+                    self.keys.insert(key, Key { value: new, ..Key::default() });
                 }
             }
             Expectation::Recovered(values) => {
-                let changes = std::mem::take(&mut self.unfinished);
-                for &Change { key, old, new } in &changes {
+                for Change { key, old, new, .. } in self.interrupt_call() {
                     self.keys.entry_or_default(key).alternatives.extend([old, new]);
                 }
-                if changes.len() > 1 {
-                    self.interrupted.push(changes);
-                }
-                for (key, value) in values {
-                    self.keys.entry_or_default(key).value = value;
-                }
+                self.set_values(values);
             }
+            Expectation::Failed => {
+                for Change { key, new, .. } in self.interrupt_call() {
+                    self.keys.entry_or_default(key).failed.push(new);
+                }
+                self.history.iter_mut().for_each(History::fail);
+            }
+            Expectation::Rewound { calls, floor, values } => {
+                self.unfinished.clear();
+                self.interrupted.clear();
+                self.set_values(values);
+                let history = self.history.as_mut().expect("only a history is rewound");
+                history.rewind(calls as usize, floor as usize);
+            }
+        }
+    }
+
+    /// Ends the unfinished call without an acknowledgement, and returns its writes.
+    fn interrupt_call(&mut self) -> Vec<Change> {
+        let changes = std::mem::take(&mut self.unfinished);
+        if changes.len() > 1 {
+            self.interrupted.push(changes.clone());
+        }
+        changes
+    }
+
+    fn set_values(&mut self, values: Vec<(u32, i64)>) {
+        for (key, value) in values {
+            self.has_stored_value |= value != ABSENT;
+            self.keys.entry_or_default(key).value = value;
         }
     }
 
@@ -109,8 +195,10 @@ impl Expectations {
     pub(super) fn check(&self, key: u32, found: Found, occasion: &str) -> Result<i64, Anomaly> {
         let known = self.keys.get(&key);
         let value = known.map_or(ABSENT, |known| known.value);
-        if found == Found::Value(value) {
-            return Ok(value);
+        if let Found::Value(actual) = found
+            && (actual == value || known.is_some_and(|known| known.failed.contains(&actual)))
+        {
+            return Ok(actual);
         }
 
         let expected = Found::Value(value);
@@ -129,11 +217,22 @@ impl Expectations {
     }
 
     /// Checks what a recovery has found for every key.
-    pub(super) fn check_recovery(&self, found: &Table<u32, Found>) -> Result<Recovery, Anomaly> {
+    pub(super) fn check_recovery(
+        &self,
+        found: &Table<u32, Found>,
+        loss: Loss,
+    ) -> Result<Recovery, Anomaly> {
+        if let Some(history) = self.history.as_ref().filter(|_| loss != Loss::Nothing) {
+            return history.check(found, loss == Loss::PageCache);
+        }
+        let occasion = match loss {
+            Loss::Nothing => "after the engine was closed and opened",
+            Loss::Memory | Loss::PageCache => "after the recovery",
+        };
         let mut changed = Vec::new();
         let mut instability = None;
         for (&key, &value) in found {
-            let Err(anomaly) = self.check(key, value, "after the recovery") else { continue };
+            let Err(anomaly) = self.check(key, value, occasion) else { continue };
             let Found::Value(value) = value else { return Err(anomaly) };
             if !self.unfinished.iter().any(|it| (it.key, it.new) == (key, value)) {
                 if anomaly.property == Property::CrashConsistency {
@@ -157,7 +256,7 @@ impl Expectations {
 /// Fails if a recovery has one write of a batch, and lacks another.
 fn check_atomicity(batch: &[Change], found: &Table<u32, Found>) -> Result<(), Anomaly> {
     let has = |key: u32, value: i64| found.get(&key) == Some(&Found::Value(value));
-    let changes = || batch.iter().filter(|it| it.old != it.new);
+    let changes = || batch.iter().filter(|it| it.old != it.new && !it.is_uncertain);
     let applied = changes().find(|it| has(it.key, it.new));
     let missing = changes().find(|it| has(it.key, it.old));
     let (Some(applied), Some(missing)) = (applied, missing) else { return Ok(()) };
@@ -186,7 +285,7 @@ mod tests {
     /// Recovers these values of keys 0 and 1, and returns the property that this violates.
     fn recover(expected: &mut Expectations, values: [i64; 2]) -> Option<Property> {
         let found = (0..).zip(values).map(|(key, value)| (key, Found::Value(value))).collect();
-        match expected.check_recovery(&found) {
+        match expected.check_recovery(&found, Loss::PageCache) {
             Err(anomaly) => Some(anomaly.property),
             Ok(recovery) => {
                 recovery.expectation.into_iter().for_each(|it| expected.apply(it));
@@ -202,6 +301,18 @@ mod tests {
         for wrong in [[7, 7], [ABSENT, ABSENT], [8, ABSENT]] {
             assert_eq!(recover(&mut interrupted_rename(), wrong), Some(Property::CrashConsistency));
         }
+    }
+
+    #[test]
+    fn a_failed_batch_may_take_effect_at_any_time_until_its_keys_are_written() {
+        let mut expected = interrupted_rename();
+        expected.apply(Expectation::Failed);
+        assert_eq!(recover(&mut expected, [7, ABSENT]), None);
+        assert_eq!(recover(&mut expected, [ABSENT, 7]), None);
+        assert_eq!(recover(&mut expected.clone(), [7, 7]), Some(Property::CrashConsistency));
+        expected.apply(Expectation::Began(vec![(1, 8)]));
+        expected.apply(Expectation::Acknowledged);
+        assert_eq!(recover(&mut expected, [ABSENT, 7]), Some(Property::CrashConsistency));
     }
 
     #[test]

@@ -4,7 +4,8 @@
 //!   key 3 ──▶ "key3"      value 7 ──▶ 7 as 8 bytes, little-endian │ a filling derived from key and value
 //! ```
 //!
-//! The filling lets a read tell a torn or misplaced value from any that was written.
+//! The filling lets a read tell a torn or misplaced value from any that was written. A driver gets the
+//! same as letters and digits, so that it needs no decoding.
 
 use crate::base::draws::fold_product;
 use serde::Serialize;
@@ -13,6 +14,8 @@ use std::fmt;
 /// The value of a key that is not stored, as in a register that was never written.
 pub(super) const ABSENT: i64 = 0;
 pub(super) const VALUE_BYTES_MIN: u32 = size_of::<i64>() as u32;
+/// The number of hexadecimal digits of a value.
+pub(super) const TEXT_BYTES_MIN: u32 = 2 * VALUE_BYTES_MIN;
 
 /// What an engine has returned for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -32,6 +35,16 @@ impl Found {
             _ => Self::Garbage,
         }
     }
+
+    pub(super) fn of_text(key: u32, text: &str, length: u32) -> Self {
+        let digits = text.get(..TEXT_BYTES_MIN as usize).unwrap_or_default();
+        match u64::from_str_radix(digits, 16).map(|bits| bits as i64) {
+            Ok(value) if value != ABSENT && text == encode_text(key, value, length) => {
+                Self::Value(value)
+            }
+            _ => Self::Garbage,
+        }
+    }
 }
 
 impl fmt::Display for Found {
@@ -44,8 +57,17 @@ impl fmt::Display for Found {
     }
 }
 
-pub(super) fn key_bytes(key: u32) -> Vec<u8> {
-    format!("key{key}").into_bytes()
+pub(super) fn key_text(key: u32) -> String {
+    format!("key{key}")
+}
+
+/// Returns the value in hexadecimal, and then its filling as letters.
+pub(super) fn encode_text(key: u32, value: i64, length: u32) -> String {
+    let bytes = encode(key, value, length);
+    let letters = bytes[TEXT_BYTES_MIN as usize..].iter().map(|byte| char::from(b'a' + byte % 26));
+    let mut text = format!("{value:016x}");
+    text.extend(letters);
+    text
 }
 
 pub(super) fn encode(key: u32, value: i64, length: u32) -> Vec<u8> {

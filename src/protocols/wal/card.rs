@@ -15,8 +15,8 @@ use crate::{
 };
 
 pub(super) fn of(node: &Wal, context: &CardContext<'_, Wal>) -> Card {
-    let log = Survey::of(&context.disk().cached_files());
-    let durable = Survey::of(&context.disk().stable_files()).last.min(log.last);
+    let log = Survey::of(context.disk().cached_files());
+    let durable = Survey::of(context.disk().stable_files()).last.min(log.last);
     let mut cells: Vec<CardCell> = Vec::new();
     for entry in &log.entries {
         let tone = if entry.lsn > durable { Tone::Active } else { Tone::Good };

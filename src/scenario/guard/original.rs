@@ -5,12 +5,21 @@
 use super::{FLAG, GuardSettings, ORIGINAL, SECTION};
 use crate::{
     base::text::source::{PathError, SyntaxKind},
-    scenario::{chaos, load::is_flag, prelude::*},
+    scenario::{chaos, file_system, load::is_flag, prelude::*},
 };
 
 /// The sections that the minimal run and the original have in common.
-const SHARED: [&str; 8] =
-    ["title", "protocol", "ablate", "checks", "expect", "sweep", "version", SECTION];
+const SHARED: [&str; 9] = [
+    "title",
+    "protocol",
+    file_system::SECTION,
+    "ablate",
+    "checks",
+    "expect",
+    "sweep",
+    "version",
+    SECTION,
+];
 
 /// The sections whose random choices the minimal run has replaced by a script.
 const SCRIPTED: [&str; 7] =

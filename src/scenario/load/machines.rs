@@ -9,11 +9,12 @@ use crate::{
     engine::{
         api::protocol::FaultTolerance,
         faults::FaultBudget as EngineBudget,
-        sim::clock::ClockSkew,
+        sim::{clock::ClockSkew, runner::Catalog},
         storage::{device::DiskModel, images::CrashModel},
     },
     scenario::{
         crash_images::CrashImages,
+        file_system,
         model::{Budget, Clocks, Disk, Scenario},
     },
 };
@@ -40,15 +41,18 @@ pub(super) fn budget(budget: Budget, tolerance: FaultTolerance) -> EngineBudget 
 }
 
 impl super::Loader<'_> {
-    /// Reads the section `crash_images`.
+    /// Reads `file_system` and the section `crash_images`.
     pub(super) fn crash_model(
         &mut self,
         scenario: &Scenario,
+        catalog: &Catalog,
         warnings: &mut Vec<Diagnostic>,
     ) -> CrashModel {
+        let file_system = file_system::parse(self.text, self.root, catalog, &scenario.faults);
+        let file_system = self.collect_errors(file_system).unwrap_or_default();
         let images = self.collect_errors(CrashImages::parse(self.text, self.root));
         let images = images.unwrap_or_default();
-        for diagnostic in images.check(self.text, self.root, &scenario.faults) {
+        for diagnostic in images.check(self.text, self.root, &scenario.faults, file_system) {
             match diagnostic.severity {
                 Severity::Error => self.errors.push(diagnostic),
                 Severity::Warning => warnings.push(diagnostic),
@@ -59,6 +63,6 @@ impl super::Loader<'_> {
         let disk = self.root.field(self.text, "disk");
         let states_failed_sync =
             disk.is_some_and(|it| it.field(self.text, "failed_sync").is_some());
-        CrashModel { states_failed_sync, ..images.model(self.version()) }
+        CrashModel { states_failed_sync, ..images.model(file_system, self.version()) }
     }
 }

@@ -12,6 +12,7 @@ use crate::{
         faults::script::ScriptFallback,
         sim::runner::ConfiguredProtocol,
     },
+    protocols::ENGINE,
     scenario::{invariants, model::Scenario, plan::ConfiguredCheck, prelude::*},
 };
 
@@ -25,7 +26,7 @@ impl Loader<'_> {
         let span = self.protocol_name()?;
         let name = span.of(self.text);
         let is_known = self.registry.nameable_protocols().any(|it| it.name() == name);
-        (!is_known || !self.registry.is_built_in(name)).then_some(span)
+        (!is_known || !self.registry.is_built_in(name) || name == ENGINE.name()).then_some(span)
     }
 
     /// Adds the check of the protocol's invariants. Without any, the scenario must have `checks`.

@@ -75,8 +75,10 @@ impl Candidates {
             return Self::default();
         };
         let mut designs = restored_steps(&scenario.ablate);
-        let protocol =
-            failing.registry.protocols().find(|known| known.name() == failing.plan.protocol);
+        let protocol = failing
+            .registry
+            .nameable_protocols()
+            .find(|known| known.name() == failing.plan.protocol);
         designs.extend(protocol.iter().flat_map(|known| known.alternatives()).map(declared));
         if failing.is_system() {
             designs.extend(repairs(failing, &written, relevance));

@@ -1,4 +1,5 @@
-//! `new node`, `new service` and `new app`: write a folder with a Python program, its scenarios and the SDK.
+//! `new node`, `new service`, `new app` and `new engine`: write a folder with a Python program and its
+//! scenarios.
 //!
 //! ```text
 //!   sdk/python/splitbrain/*  ──▶ NAME/splitbrain/*
@@ -6,7 +7,7 @@
 //! ```
 //!
 //! The SDK is copied instead of installed, so the program needs nothing but Python. A service's
-//! test also needs pytest, and the plugin in the wheel.
+//! test also needs pytest, and the plugin in the wheel. An engine needs no SDK.
 
 use crate::{
     base::{
@@ -103,6 +104,12 @@ pub(super) fn write_application(environment: &Environment<'_>, path: &Path) -> C
     write_files(environment, path, &files, "pip install -r requirements.txt && pytest")
 }
 
+/// Writes a log that loses writes, with its driver and its scenario.
+pub(super) fn write_engine(environment: &Environment<'_>, path: &Path) -> Code {
+    let files = template("engine").into_iter().map(|(name, text)| (path.join(name), text));
+    write_new_files(environment, path, files.collect(), &sweep_command("store.ron", "store.py"))
+}
+
 fn sweep_command(scenario: &str, program: &str) -> String {
     format!("splitbrain sweep {scenario} -n 100 --program 'python3 {program}'")
 }
@@ -115,9 +122,18 @@ fn write_files(
     next: &str,
 ) -> Code {
     let sdk =
-        PYTHON_SDK.files().iter().map(|(name, text)| (path.join("splitbrain").join(name), text));
-    let files: Vec<_> =
-        template.iter().map(|(name, text)| (path.join(name), text)).chain(sdk).collect();
+        PYTHON_SDK.files().iter().map(|&(name, text)| (path.join("splitbrain").join(name), text));
+    let files = template.iter().map(|&(name, text)| (path.join(name), text)).chain(sdk);
+    write_new_files(environment, path, files.collect(), next)
+}
+
+/// Writes the files of a folder, unless one of them exists.
+fn write_new_files(
+    environment: &Environment<'_>,
+    path: &Path,
+    files: Vec<(PathBuf, &str)>,
+    next: &str,
+) -> Code {
     if let Some((file, _)) = files.iter().find(|(file, _)| file.symlink_metadata().is_ok()) {
         return environment
             .usage_error(&format!("{} already exists and was not changed", file.display()));

@@ -11,7 +11,7 @@ use crate::{
     checkers::Verdict,
     cli::{
         prelude::*,
-        support::{file_io, panics::catch_panic},
+        support::{file_tree, panics::catch_panic},
     },
     engine::observe::trace::{Recording, TraceKind},
 };
@@ -36,7 +36,7 @@ pub(super) fn export(run: &Run, plan: &Plan, run_folder: &Path) -> Result<Vec<St
             disks.push((*node, simulation.files(*node)));
         }
     });
-    disks.retain(|(_, files)| !files.is_empty());
+    disks.retain(|(_, files)| !files.0.is_empty());
     if disks.is_empty() {
         return Err("--export files: no node of this run has files after a crash".to_owned());
     }
@@ -50,9 +50,9 @@ pub(super) fn export(run: &Run, plan: &Plan, run_folder: &Path) -> Result<Vec<St
     let mut written = Vec::new();
     for (node, files) in disks {
         let node_folder = folder.join(relative(run.catalog.node(node))?);
-        for (name, bytes) in files {
-            file_io::write_with(&node_folder.join(relative(&name)?), &|to| to.write_all(&bytes))?;
-        }
+        files.0.keys().try_for_each(|name| relative(name).map(drop))?;
+        file_tree::write(&files, &node_folder)
+            .map_err(|error| format!("failed to write {}: {error}", node_folder.display()))?;
         written.push(node_folder.display().to_string());
     }
     Ok(written)

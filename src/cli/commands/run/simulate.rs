@@ -132,6 +132,6 @@ pub(super) enum Aborted {
     Panicked(String, Box<Run>),
 }
 
-fn has_violation(run: &Run) -> bool {
+pub(super) fn has_violation(run: &Run) -> bool {
     run.judgements.iter().any(|result| matches!(result.verdict, Verdict::Violated(_)))
 }

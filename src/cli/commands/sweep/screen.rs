@@ -9,6 +9,7 @@
 //! A sweep of several scenarios tells only the stories of unexpected failures.
 
 use crate::{
+    cli::support::other_file_system::result_under_ext4,
     cli::{
         Format,
         prelude::*,
@@ -96,6 +97,14 @@ impl<'a> Screens<'a> {
             self.add_text("\n");
         }
         self.add_text(&summary::render_accounted(head, swept, account, &detail));
+        let failing =
+            head.unexpected(&swept.tally).iter().map(|(_, failure)| failure.smallest).min();
+        if let (Some(plan), Some(seed)) =
+            (plan, failing.filter(|_| swept.ending != SweepStopReason::Interrupted))
+        {
+            let note = result_under_ext4(plan, Seed(seed));
+            self.add_text(&note.unwrap_or_default());
+        }
     }
 
     /// Adds text for people to the latest screen.

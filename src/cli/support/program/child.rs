@@ -18,7 +18,7 @@
 #![expect(clippy::disallowed_types, reason = "children are shared with the thread that stops them")]
 
 use super::{
-    HostFailure, ProgramLauncher, interpreter_of, is_debugging,
+    CommandLine, HostFailure, ProgramLauncher, interpreter_of, is_debugging,
     time_limit::{Phase, Progress, TimeLimit},
 };
 use crate::{
@@ -88,6 +88,14 @@ pub(super) struct Children {
 /// The first warnings in alphabetical order, which does not depend on the order of the runs.
 type Warnings = Arc<Mutex<Vec<String>>>;
 
+fn add_warning(warnings: &Warnings, text: String) {
+    let mut warnings = lock(warnings);
+    if let Err(position) = warnings.binary_search(&text) {
+        warnings.insert(position, text);
+        warnings.truncate(WARNINGS_MAX);
+    }
+}
+
 /// Describes output that answers no input, completing "the program …".
 fn surplus_output(output: &[u8]) -> String {
     let quoted = String::from_utf8_lossy(&output[..output.len().min(QUOTED_BYTES_MAX)]);
@@ -104,7 +112,8 @@ impl Children {
         let folder = launcher.folder.as_deref();
         let is_first = self.scratch.get().is_none();
         let started = Process::start(words, folder, self);
-        let (process, streams) = started.map_err(|error| start_error(launcher, &error))?;
+        let (process, streams) =
+            started.map_err(|error| start_error(&launcher.command, folder, &error))?;
         let group = process.guard.id().cast_signed();
         let process = Arc::new(Mutex::new(process));
         let mut all = lock(&self.processes);
@@ -143,16 +152,24 @@ impl Children {
         self.leftover.get()
     }
 
+    pub(super) fn warn(&self, text: String) {
+        add_warning(&self.warnings, text);
+    }
+
     pub(super) fn warnings(&self) -> Vec<String> {
         lock(&self.warnings).clone()
     }
 }
 
 /// Says why a command did not start, and how to name the program instead.
-fn start_error(launcher: &ProgramLauncher, error: &io::Error) -> String {
-    let word = &launcher.command.words[0];
-    let text = launcher.command.text.trim();
-    let path = launcher.folder.as_deref().unwrap_or(Path::new("")).join(word);
+pub(super) fn start_error(
+    command: &CommandLine,
+    folder: Option<&Path>,
+    error: &io::Error,
+) -> String {
+    let word = &command.words[0];
+    let text = command.text.trim();
+    let path = folder.unwrap_or(Path::new("")).join(word);
     // A directory in PATH that cannot be read turns "not found" into "permission denied".
     let is_missing = error.kind() == ErrorKind::NotFound
         || error.kind() == ErrorKind::PermissionDenied && !word.contains('/');
@@ -293,12 +310,7 @@ fn read_errors(pipe: ChildStderr, tail: &Mutex<Vec<u8>>, warnings: &Warnings) {
     let mut line = Vec::new();
     while let Ok(1..) = (&mut pipe).take(STDERR_BYTES_MAX as u64).read_until(b'\n', &mut line) {
         if let Some(text) = line.strip_prefix(WARNING_PREFIX) {
-            let text = sanitize(String::from_utf8_lossy(text).trim_end());
-            let mut warnings = lock(warnings);
-            if let Err(position) = warnings.binary_search(&text) {
-                warnings.insert(position, text);
-                warnings.truncate(WARNINGS_MAX);
-            }
+            add_warning(warnings, sanitize(String::from_utf8_lossy(text).trim_end()));
         } else {
             let mut tail = lock(tail);
             tail.extend(&line);

@@ -12,7 +12,7 @@ use crate::{
     base::draws::below,
     engine::{
         api::disk_handle::DiskHandle,
-        faults::script::ChoiceKind,
+        faults::{FaultAction, script::ChoiceKind},
         prelude::*,
         sim::{
             deferred_effect::WaitScope, limits::MemoryLimit, payloads::RecordSlot, progress::Place,
@@ -20,7 +20,7 @@ use crate::{
         storage::{
             calls::HandleEffect,
             device::FailedSync,
-            disk::{Disk, Preview},
+            disk::{Disk, FileTree, Preview},
             session::{self, Faults, Owner, Session},
         },
     },
@@ -33,6 +33,8 @@ pub(crate) const HANDLE_IS_SHARED: &str = "`explore` copies nodes, but the copie
 
 /// A random failure skips fewer syncs than this, so that it also reaches the later ones of a handler.
 const SKIPPED_SYNCS_BOUND: u64 = 4;
+/// A write that a full disk cuts short gets fewer new blocks than this.
+const FREE_BLOCKS_BOUND: u64 = 16;
 
 impl<P: Protocol> Ctx<'_, P> {
     /// Returns a handle to the node's disk, which the node can keep and pass to a storage engine. From
@@ -60,17 +62,40 @@ impl<P: Protocol> Ctx<'_, P> {
 
     /// Like [`Ctx::stop_on_error`], but returns `false` instead of panicking.
     pub(crate) fn stop_if_disk_has_failed(&mut self) -> bool {
-        self.disk();
-        let incidents = current(|session| session.incidents);
-        let has_failed = incidents.has_failed_sync
-            || incidents.has_lacked_space
-            || current(|session| !session.exposed_rules.is_empty())
-            || self.core.storage(self.me).calls.has_fault();
+        let has_failed = self.has_disk_failed();
         if has_failed {
             self.defer(Effect::Call(Box::new(HandleEffect::Stop)));
         }
         // At the limit, the run ends without a verdict.
-        has_failed || incidents.exceeds_limit
+        has_failed || current(|session| session.incidents.exceeds_limit)
+    }
+
+    /// Returns whether a fault of the disk has reached this process.
+    pub(crate) fn has_disk_failed(&mut self) -> bool {
+        self.disk();
+        let incidents = current(|session| session.incidents);
+        incidents.has_failed_sync
+            || incidents.has_lacked_space
+            || current(|session| !session.exposed_rules.is_empty())
+            || self.core.storage(self.me).calls.has_fault()
+    }
+
+    /// Returns whether the scenario can cut the power of a node, and not only end its process.
+    pub(crate) fn may_lose_power(&self) -> bool {
+        let setup = &self.core.setup;
+        let cuts_power = |action: &FaultAction| matches!(action, FaultAction::Crash { disk, .. } if *disk != CrashMode::KeepCache);
+        setup.options().chaos.is_some() || setup.rules.iter().any(|rule| cuts_power(&rule.what))
+    }
+
+    /// Adds the event that the node closes its storage engine.
+    pub(crate) fn announce_close(&mut self) {
+        self.defer(Effect::Call(Box::new(HandleEffect::Close)));
+    }
+
+    /// Reads all files and directories of the node.
+    pub(crate) fn read_tree(&mut self) -> FileTree {
+        self.disk();
+        current(Session::read_tree)
     }
 
     /// Appends a record that is durable at once, and that no trace shows. It is for what a test
@@ -128,6 +153,11 @@ impl<P: Protocol> Ctx<'_, P> {
         let is_recorded = self.core.observer.is_recording();
         let runtime = self.core.runtime(self.me);
         let mut disk = std::mem::take(runtime.storage.disk_mut());
+        disk.rules = stamp.rules;
+        disk.finish_write();
+        if runtime.deferred.is_empty() {
+            disk.free_unlinked_files();
+        }
         let mut preview = match reverts && faults.syncs_before_failure.is_some() {
             true => Preview::reverting(&disk, stamp),
             false => Preview::new(),
@@ -140,10 +170,17 @@ impl<P: Protocol> Ctx<'_, P> {
 
     fn disk_faults(&mut self) -> Faults {
         let now = self.core.now();
+        let is_full = self.core.storage(self.me).device().full_until(now).is_some();
+        let mut free_blocks = 0;
+        if is_full && self.core.setup.options().crash_model.rules.is_real() {
+            let draw = |random| below(random, FREE_BLOCKS_BOUND);
+            free_blocks =
+                self.draw_choice("free blocks", Topic::NONE, ChoiceKind::Free, draw) as u32;
+        }
+
         let storage = self.core.storage(self.me);
-        let is_full = storage.device().full_until(now).is_some();
         let Some(failure) = storage.pending_sync_failure() else {
-            return Faults { syncs_before_failure: None, is_full };
+            return Faults { syncs_before_failure: None, is_full, free_blocks };
         };
 
         let syncs = storage.calls.syncs_before_failure.unwrap_or_else(|| {
@@ -152,7 +189,7 @@ impl<P: Protocol> Ctx<'_, P> {
             let draw = |random| if is_random { below(random, SKIPPED_SYNCS_BOUND) } else { 0 };
             self.draw_choice("syncs before the failure", Topic::NONE, ChoiceKind::Free, draw) as u32
         });
-        Faults { syncs_before_failure: Some(syncs), is_full }
+        Faults { syncs_before_failure: Some(syncs), is_full, free_blocks }
     }
 
     /// Defers the calls that the handles have made since the last effect.

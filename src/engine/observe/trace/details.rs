@@ -18,7 +18,7 @@ use crate::{
         prelude::*,
         storage::{
             disk::FileName,
-            outcome::{FileChange, FileCrash},
+            outcome::{FileChange, FileCrash, ShortWrite},
         },
     },
 };
@@ -65,6 +65,10 @@ pub(crate) struct RunDetails {
     pub(crate) answered_unknown: Vec<OpId>,
     /// The power failures that have met unsynced changes to files, in order.
     pub(crate) file_crashes: Vec<FileCrash>,
+    /// The writes that have stopped before their end, in order, each with the event that says so.
+    pub(crate) short_writes: Vec<(EventId, ShortWrite)>,
+    /// The events at which a node has closed its storage engine, in order.
+    pub(crate) closes: Vec<EventId>,
     /// What a handler that has panicked had read through its disk handles.
     pub(crate) last_reads: Vec<(FileName, Range<u32>)>,
     /// What the last handlers before a violation changed, in order. `None` unless the protocol is a
@@ -175,6 +179,8 @@ impl RunDetails {
         self.lost_records.clear();
         self.answered_unknown.clear();
         self.file_crashes.clear();
+        self.short_writes.clear();
+        self.closes.clear();
         self.last_reads.clear();
     }
 }

@@ -8,11 +8,15 @@
 //! whose failed sync reverts data gets one, because that needs the dirty and the stable sectors.
 
 use super::{
-    Disk, FileId, FileName, Stamp,
+    Disk, File, FileId, FileName, Stamp,
+    content::Replaced,
     names::{Directory, DirectoryChange},
-    write_bytes,
 };
-use crate::engine::storage::device::{FailedSync, FileEffect};
+use crate::engine::storage::{
+    calls::CalledSync,
+    device::{FailedSync, FileEffect},
+    outcome::ByteRanges,
+};
 
 /// What is needed to take a handler's changes back.
 #[derive(Clone, Debug)]
@@ -27,7 +31,8 @@ enum Method {
 
 #[derive(Clone, Debug)]
 enum Undo {
-    Content { file: FileId, length: usize, offset: usize, old: Vec<u8> },
+    Content(FileId, Replaced),
+    Reserved(FileId, ByteRanges),
     Names(Directory),
     AddedFile,
 }
@@ -49,41 +54,44 @@ impl Preview {
             Method::Restore(_, stamp) => return disk.apply(effect, *stamp),
         };
         match *effect {
-            FileEffect::Create(name) => _ = create(disk, name, undo),
+            FileEffect::Create(name) => _ = create(disk, name, File::default(), undo),
+            FileEffect::MakeDirectory(name) => _ = create(disk, name, File::directory(), undo),
             FileEffect::Write(name, offset, ref bytes) => {
-                let file = disk.find(name).unwrap_or_else(|| create(disk, name, undo));
-                write(disk, file, offset as usize, bytes, undo);
+                let file =
+                    disk.find(name).unwrap_or_else(|| create(disk, name, File::default(), undo));
+                write(disk, file, offset, bytes, undo);
             }
-            FileEffect::Rename(from, to) => rebind(disk, DirectoryChange::Rename(from, to), undo),
+            FileEffect::Rename(from, to) => rebind(disk, disk.renaming(from, to), undo),
             FileEffect::Remove(name) => rebind(disk, DirectoryChange::Remove(name), undo),
             FileEffect::WriteOpen(file, offset, ref bytes) => {
-                write(disk, file.id, offset as usize, &bytes.0, undo);
+                write(disk, file.id, offset, &bytes.0, undo);
             }
             FileEffect::SetLength(file, length) => {
                 let cached = &mut disk.file_mut(file.id).cached;
-                let offset = cached.len().min(length as usize);
-                let old = cached[offset..].to_vec();
-                undo.push(Undo::Content { file: file.id, length: cached.len(), offset, old });
-                cached.resize(length as usize, 0);
+                undo.push(Undo::Content(file.id, cached.save(length..u32::MAX)));
+                cached.set_len(length);
+            }
+            FileEffect::Reserve(file, ref range) => {
+                let reserved = &mut disk.file_mut(file.id).reserved;
+                undo.push(Undo::Reserved(file.id, reserved.clone()));
+                reserved.insert(range.clone());
             }
         }
     }
 
-    /// Shows the result of a sync of a file, or of the directory for `None`.
-    pub(crate) fn sync(&mut self, disk: &mut Disk, file: Option<FileId>, fails: bool) {
-        if matches!(self.0, Method::Undo(_)) {
-            return;
-        }
-        match file {
+    /// Shows the result of a sync.
+    pub(crate) fn sync(&mut self, disk: &mut Disk, sync: &CalledSync, fails: bool) {
+        let Method::Restore(_, stamp) = self.0 else { return };
+        match sync.file() {
             Some(file) if !disk.is_syncing(file) => {
-                disk.start_sync(file);
+                disk.start_sync(file, sync.pages());
                 match fails {
-                    true => disk.fail_sync(file, FailedSync::ReadAsOld),
+                    true => disk.fail_sync(file, FailedSync::ReadAsOld, stamp),
                     false => disk.complete_sync(file, 0),
                 }
             }
             None if !disk.is_directory_syncing() => {
-                disk.start_directory_sync();
+                disk.start_directory_sync(sync.directory());
                 match fails {
                     true => disk.fail_directory_sync(FailedSync::ReadAsOld),
                     false => disk.complete_directory_sync(0),
@@ -97,15 +105,16 @@ impl Preview {
     pub(crate) fn roll_back(self, disk: &mut Disk) {
         let steps = match self.0 {
             Method::Undo(steps) => steps,
-            Method::Restore(original, _) => return *disk = *original,
+            Method::Restore(original, _) => {
+                // Opening and closing are no effects, so they are not performed again.
+                let handle_counts = std::mem::take(&mut disk.handle_counts);
+                return *disk = Disk { handle_counts, ..*original };
+            }
         };
         for step in steps.into_iter().rev() {
             match step {
-                Undo::Content { file, length, offset, old } => {
-                    let cached = &mut disk.file_mut(file).cached;
-                    cached.resize(length, 0);
-                    cached[offset..offset + old.len()].copy_from_slice(&old);
-                }
+                Undo::Content(file, replaced) => disk.file_mut(file).cached.restore(&replaced),
+                Undo::Reserved(file, reserved) => disk.file_mut(file).reserved = reserved,
                 Undo::Names(names) => disk.names = names,
                 Undo::AddedFile => {
                     disk.files.remove(&disk.last_file);
@@ -116,8 +125,8 @@ impl Preview {
     }
 }
 
-fn create(disk: &mut Disk, name: FileName, undo: &mut Vec<Undo>) -> FileId {
-    let file = disk.add_file();
+fn create(disk: &mut Disk, name: FileName, new: File, undo: &mut Vec<Undo>) -> FileId {
+    let file = disk.add_file(new);
     undo.push(Undo::AddedFile);
     rebind(disk, DirectoryChange::Bind(name, file), undo);
     file
@@ -128,11 +137,8 @@ fn rebind(disk: &mut Disk, change: DirectoryChange, undo: &mut Vec<Undo>) {
     disk.names.apply(change);
 }
 
-fn write(disk: &mut Disk, file: FileId, start: usize, bytes: &[u8], undo: &mut Vec<Undo>) {
+fn write(disk: &mut Disk, file: FileId, offset: u32, bytes: &[u8], undo: &mut Vec<Undo>) {
     let cached = &mut disk.file_mut(file).cached;
-    let length = cached.len();
-    let offset = length.min(start);
-    let old = cached[offset..length.min(start + bytes.len())].to_vec();
-    undo.push(Undo::Content { file, length, offset, old });
-    write_bytes(cached, start, bytes);
+    undo.push(Undo::Content(file, cached.save(offset..offset + bytes.len() as u32)));
+    cached.write(offset, bytes);
 }

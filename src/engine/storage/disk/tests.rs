@@ -10,16 +10,21 @@
 //! discarded.
 
 mod by_write;
+mod real;
 
 use super::*;
-use crate::engine::storage::device::FailedSync;
+use crate::{base::ids::EventId, engine::storage::file_system::FileSystem};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
 const FILE: FileName = FileName::only("log");
 const SECTORS: u32 = 4;
-const STAMP: Stamp =
-    Stamp { event: EventId(0), atomic_bytes: SECTOR_BYTES as u32, keeps_versions: true };
+const STAMP: Stamp = Stamp {
+    event: EventId(0),
+    atomic_bytes: SECTOR_BYTES as u32,
+    keeps_versions: true,
+    rules: DiskRules::of(FileSystem::Simple),
+};
 
 /// The location of one version of a sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,8 +123,8 @@ fn read_versions(disk: &Disk) -> Vec<u8> {
 /// Creates a disk with one empty file whose directory entry is durable.
 fn disk_with_file() -> (Disk, FileId) {
     let mut disk = Disk::default();
-    let file = disk.create(FILE, STAMP.event);
-    disk.start_directory_sync();
+    let file = disk.create(FILE, File::default(), STAMP);
+    disk.start_directory_sync(None);
     disk.complete_directory_sync(1);
     (disk, file)
 }
@@ -134,7 +139,7 @@ fn mask(mask: u64) -> Survivors {
 }
 
 fn sync(disk: &mut Disk, file: FileId) {
-    disk.start_sync(file);
+    disk.start_sync(file, None);
     disk.complete_sync(file, disk.written(file));
 }
 
@@ -161,7 +166,7 @@ proptest! {
                     }
                 },
                 Step::StartSync if !disk.is_syncing(file) => {
-                    disk.start_sync(file);
+                    disk.start_sync(file, None);
                     oracle.move_all(Location::Cache, Location::InFlight);
                 }
                 Step::CompleteSync if disk.is_syncing(file) => {
@@ -175,12 +180,11 @@ proptest! {
                     oracle.move_all(Location::InFlight, Location::DriveCache);
                 }
                 Step::FailSync if disk.is_syncing(file) => {
-                    disk.fail_sync(file, FailedSync::default());
+                    disk.fail_sync(file, FailedSync::default(), STAMP);
                     oracle.move_all(Location::InFlight, Location::Discarded);
                 }
                 Step::Crash(sectors) => {
                     disk.crash(&mask(sectors), 0);
-                    disk.drop_page_cache();
                     let found = read_versions(&disk);
                     for sector in 0..SECTORS {
                         let version = found.get(sector as usize).copied().unwrap_or(0);
@@ -251,7 +255,7 @@ fn directory_changes_survive_as_a_prefix() {
 #[test]
 fn synced_content_is_lost_with_its_unsynced_directory_entry() {
     let mut disk = Disk::default();
-    let file = disk.create(FILE, STAMP.event);
+    let file = disk.create(FILE, File::default(), STAMP);
     write(&mut disk, 0, 1);
     sync(&mut disk, file);
     let mut surviving = disk.clone();
@@ -266,15 +270,14 @@ fn a_retry_after_a_failed_sync_succeeds_and_has_written_nothing() {
     let (mut disk, file) = disk_with_file();
     write(&mut disk, 0, 1);
     let target = disk.written(file);
-    disk.start_sync(file);
-    disk.fail_sync(file, FailedSync::default());
+    disk.start_sync(file, None);
+    disk.fail_sync(file, FailedSync::default(), STAMP);
     assert!(disk.synced(file) < target);
-    assert_eq!(disk.start_sync(file).sectors, 0);
+    assert_eq!(disk.start_sync(file, None).sectors, 0);
     disk.complete_sync(file, target);
     assert_eq!(disk.synced(file), target);
     assert_eq!((read_versions(&disk), disk.unsynced()), (vec![1], (0, 0)));
     disk.crash(&mask(u64::MAX), 0);
-    disk.drop_page_cache();
     assert_eq!(read_versions(&disk), [0; 0]);
 }
 
@@ -284,12 +287,11 @@ fn a_misdirected_write_overwrites_another_sector() {
     (0..4).for_each(|sector| write(&mut disk, sector, sector as u8 + 1));
     sync(&mut disk, file);
     write(&mut disk, 1, 9);
-    disk.start_sync(file);
+    disk.start_sync(file, None);
     assert!(disk.misdirect(file));
     disk.complete_sync(file, disk.written(file));
     assert_eq!(read_versions(&disk), [1, 9, 3, 4], "the cache hides the bit flip");
     disk.crash(&Survivors::NONE, 0);
-    disk.drop_page_cache();
     assert_eq!(read_versions(&disk), [1, 2, 3, 9]);
 }
 
@@ -300,13 +302,13 @@ fn bit_rot_is_visible_after_the_next_crash_and_persists() {
     sync(&mut disk, file);
     disk.flip_bit(Some("log"), 1, 3);
     let good = vec![7; 2 * SECTOR_BYTES];
-    assert_eq!(disk.read(file, 0..u32::MAX), good);
+    assert_eq!(*disk.read(file, 0..u32::MAX), good);
     assert_eq!(disk.expose_bit_flips(file, 0..u32::MAX), [0; 0], "the cache hides the bit flip");
     for _ in 0..2 {
         disk.crash(&Survivors::NONE, 0);
-        disk.drop_page_cache();
         let file = disk.find(FILE).expect("the file must survive the crash");
-        let differ = disk.read(file, 0..u32::MAX).iter().zip(&good).filter(|(is, was)| is != was);
+        let bytes = disk.read(file, 0..u32::MAX);
+        let differ = bytes.iter().zip(&good).filter(|(is, was)| is != was);
         assert_eq!(differ.count(), 1);
     }
     let file = disk.find(FILE).expect("the file must survive the crash");
@@ -326,8 +328,8 @@ fn bit_rot_is_visible_after_the_next_crash_and_persists() {
 #[test]
 fn a_crash_during_a_sync_that_writes_nothing_leaves_no_sync_behind() {
     let (mut disk, file) = disk_with_file();
-    disk.start_sync(file);
-    disk.start_directory_sync();
+    disk.start_sync(file, None);
+    disk.start_directory_sync(None);
     disk.crash(&Survivors::NONE, 0);
     let file = disk.find(FILE).expect("the file must survive the crash");
     assert!(!disk.is_syncing(file) && !disk.is_directory_syncing());

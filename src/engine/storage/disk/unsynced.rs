@@ -7,34 +7,49 @@
 //! The kernel writes dirty pages back whenever it likes, so a crash can leave any version of a sector
 //! since its last sync. Each write therefore keeps a copy of the atomic units that it touches, as they
 //! were just after it. A unit that survives includes the earlier writes to that unit.
+//!
+//! On a real file system, a failed sync may have written any of its blocks. Only a power failure shows
+//! which, so its writes stay here until later ones replace them, and that crash chooses among them too.
 
-use super::{Bytes, FileName, SECTOR_BYTES, write_bytes};
+use super::{Bytes, Content, FileName, SECTOR_BYTES, WriteSeq};
 use crate::{
-    base::{ids::EventId, list::List},
-    engine::storage::images::WriteShape,
+    base::{digest::digest, draws::fold_product, ids::EventId, list::List},
+    engine::storage::{file_system::DiskRules, images::WriteShape, outcome::ByteRanges},
 };
 use serde::Serialize;
 use std::ops::Range;
 
 /// The circumstances of a change to the disk.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub(crate) event: EventId,
     pub(crate) atomic_bytes: u32,
     /// Whether a version of a sector that was overwritten in the cache can survive.
     pub(crate) keeps_versions: bool,
+    pub(crate) rules: DiskRules,
+}
+
+/// The place of a change among all those of its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Position {
+    pub(super) order: u64,
+    /// The number of the latest directory change.
+    pub(super) names: WriteSeq,
+    pub(super) stamp: Stamp,
 }
 
 /// A write that has just been applied to the cache.
 pub(super) struct Write {
     pub(super) range: Range<u32>,
-    pub(super) old_length: usize,
+    pub(super) old_length: u32,
     /// Whether one of its sectors was already dirty.
     pub(super) overwrites: bool,
+    /// Whether it has left a hole that is too long for a mask of sectors.
+    pub(super) is_long_gap: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) enum Content {
+pub(super) enum Change {
     /// `units` begins at `units_start`, and covers `range`.
     Data {
         range: Range<u32>,
@@ -50,55 +65,153 @@ pub(super) enum Content {
 
 /// A write, or a change of the file's length.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the write")]
 pub(super) struct UnsyncedWrite {
-    /// Its position among the writes to all files.
+    /// Its position among the changes to all files and names.
     #[serde(skip)]
     pub(super) order: u64,
     #[serde(skip)]
     pub(super) event: EventId,
     pub(super) name: FileName,
-    pub(super) content: Content,
+    pub(super) change: Change,
     atomic_bytes: u32,
     keeps_versions: bool,
     overwrites: bool,
+    /// The length of the file before it.
+    #[serde(skip)]
+    pub(super) old_length: u32,
+    /// Whether its crash images are more than the subsets of its sectors.
+    #[serde(skip)]
+    adds_images: bool,
+    /// Whether a failed sync has marked its pages clean.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_failed: bool,
+    /// Under a journal, the number of the latest directory change before it. States that differ only
+    /// in this order have different crash images.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    names_before: Option<WriteSeq>,
 }
 
 impl UnsyncedWrite {
     pub(super) fn shape(&self) -> WriteShape {
-        let (range, grows) = match &self.content {
-            Content::Data { range, grows, .. } => (range.clone(), *grows),
-            Content::Length { .. } => (0..0, false),
+        let (range, grows) = match &self.change {
+            Change::Data { range, grows, .. } => (range.clone(), *grows),
+            Change::Length { .. } => (0..0, false),
         };
-        WriteShape { range, grows, atomic_bytes: self.atomic_bytes }
+        WriteShape { range, grows, atomic_bytes: self.atomic_bytes, old_end: None }
     }
 
     /// Returns the bytes that were written.
     pub(super) fn data(&self) -> &[u8] {
-        let Content::Data { range, units_start, units, .. } = &self.content else { return &[] };
+        let Change::Data { range, units_start, units, .. } = &self.change else { return &[] };
         &units.0[(range.start - units_start) as usize..(range.end - units_start) as usize]
     }
 
+    /// Returns the offsets of its copy of the units, which ends with the file if that ended earlier.
+    pub(super) fn copied_range(&self) -> Range<u32> {
+        let Change::Data { units_start, units, .. } = &self.change else { return 0..0 };
+        *units_start..units_start + units.0.len() as u32
+    }
+
+    /// Returns the file's length after it, if it has changed that.
+    pub(super) fn new_length(&self) -> Option<u32> {
+        match &self.change {
+            Change::Data { range, grows, .. } => grows.then_some(range.end),
+            Change::Length { to, .. } => Some(*to),
+        }
+    }
+
+    /// Returns the length to which it has truncated the file, if it has.
+    pub(super) fn truncation(&self) -> Option<u32> {
+        match self.change {
+            Change::Length { from, to } if to < from => Some(to),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_length(&self) -> bool {
+        matches!(self.change, Change::Length { .. })
+    }
+
     /// Writes all of it to `stable`.
-    pub(super) fn persist(&self, stable: &mut Vec<u8>) {
-        match &self.content {
-            Content::Data { units_start, units, .. } => {
-                write_bytes(stable, *units_start as usize, &units.0);
-            }
-            Content::Length { to, .. } => stable.resize(*to as usize, 0),
+    pub(super) fn persist(&self, stable: &mut Content) {
+        match &self.change {
+            Change::Data { units_start, units, .. } => stable.write(*units_start, &units.0),
+            Change::Length { to, .. } => stable.set_len(*to),
         }
     }
 
     /// Writes the units in this range of the file to `stable`.
-    pub(super) fn persist_units(&self, range: &Range<u32>, stable: &mut Vec<u8>) {
-        let Content::Data { units_start, units, .. } = &self.content else { return };
+    pub(super) fn persist_units(&self, range: &Range<u32>, stable: &mut Content) {
+        let Change::Data { units_start, units, .. } = &self.change else { return };
         let start = (range.start - units_start) as usize;
         let end = units.0.len().min((range.end - units_start) as usize);
-        write_bytes(stable, range.start as usize, &units.0[start..end]);
+        stable.write(range.start, &units.0[start..end]);
     }
 
-    fn is_length(&self) -> bool {
-        matches!(self.content, Content::Length { .. })
+    /// Writes its change of the length without its data. A write extends the file up to `end` at most.
+    pub(super) fn persist_length(&self, end: u32, stable: &mut Content, rules: DiskRules) {
+        match &self.change {
+            Change::Data { grows: false, .. } => {}
+            Change::Data { range, .. } => {
+                let appended = range.start.max(self.old_length)..range.end.min(end);
+                stable.grow_to(appended.end);
+                if rules.exposes_noise() && !appended.is_empty() {
+                    stable.write(appended.start, &self.noise(appended.clone()));
+                }
+            }
+            Change::Length { to, .. } => stable.set_len(*to),
+        }
     }
+
+    /// Returns the earlier content of the blocks that it has appended. That depends on the write and
+    /// not on the seed, so that a script of the run finds the same.
+    fn noise(&self, range: Range<u32>) -> Vec<u8> {
+        const ODD: u64 = 0x9E37_79B9_7F4A_7C15;
+        let key = digest(&self.change).fold.short();
+        let byte = |offset: u32| fold_product(key ^ u64::from(offset).wrapping_mul(ODD), ODD) as u8;
+        range.map(byte).collect()
+    }
+
+    /// Returns the part of a write that lies within `bounds`.
+    fn part(&self, bounds: &Range<u32>) -> Option<Self> {
+        let Change::Data { range, grows, units_start, units } = &self.change else { return None };
+        let clip = |it: Range<u32>| it.start.max(bounds.start)..it.end.min(bounds.end);
+        let (part, copied) = (clip(range.clone()), clip(self.copied_range()));
+        if part.is_empty() {
+            return None;
+        }
+        let copy = (copied.start - units_start) as usize..(copied.end - units_start) as usize;
+        let change = Change::Data {
+            grows: *grows && part.end == range.end,
+            range: part,
+            units_start: copied.start,
+            units: Bytes(units.0[copy].into()),
+        };
+        Some(Self { change, ..*self })
+    }
+
+    /// Returns the parts of a write that lie outside these ranges.
+    fn parts_outside(&self, ranges: &ByteRanges) -> Vec<Self> {
+        let bounds = self.copied_range();
+        ranges.within(&bounds).gaps(&bounds).iter().filter_map(|gap| self.part(gap)).collect()
+    }
+
+    /// Notes that its growth of the file has become durable.
+    fn settle_length(&mut self) {
+        if let Change::Data { grows, .. } = &mut self.change {
+            *grows = false;
+        }
+    }
+}
+
+/// A sync on a real file system that has reached the disk.
+pub(super) struct CompletedSync {
+    /// The pages that it was asked to write.
+    pub(super) pages: Range<u32>,
+    /// The sectors among them that were dirty.
+    pub(super) written: ByteRanges,
+    pub(super) syncs_length: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -113,49 +226,58 @@ pub(super) struct UnsyncedWrites {
 impl UnsyncedWrites {
     /// Returns whether the file's unsynced sectors alone determine its crash images.
     pub(super) fn is_implied_by_sectors(&self) -> bool {
-        let adds_images = |write: &UnsyncedWrite| {
-            write.is_length()
-                || write.atomic_bytes != SECTOR_BYTES as u32
-                || write.overwrites && write.keeps_versions
-        };
-        !self.writes.iter().any(adds_images)
+        !self.writes.iter().any(|it| it.adds_images || it.overwrites && it.keeps_versions)
     }
 
     pub(super) fn changes_length(&self) -> bool {
         self.writes.iter().any(UnsyncedWrite::is_length)
     }
 
+    /// Returns whether one of them has truncated the file to less than `length`.
+    pub(super) fn truncates_before(&self, length: u32) -> bool {
+        self.writes.iter().filter_map(UnsyncedWrite::truncation).any(|to| to < length)
+    }
+
     pub(super) fn add_write(
         &mut self,
         name: FileName,
-        Write { range, old_length, overwrites }: Write,
-        cached: &[u8],
-        position: (u64, Stamp),
+        write: Write,
+        cached: &Content,
+        at: Position,
     ) {
-        let unit = position.1.atomic_bytes as usize;
-        let start = range.start as usize / unit * unit;
-        let end = (range.end as usize).next_multiple_of(unit).min(cached.len());
-        let grows = old_length < range.end as usize;
-        let units = Bytes(cached[start..end].into());
-        let content = Content::Data { range, grows, units_start: start as u32, units };
-        self.add(name, content, overwrites, position);
+        let Write { range, old_length, overwrites, is_long_gap } = write;
+        let unit = at.stamp.atomic_bytes;
+        let units_start = range.start / unit * unit;
+        let units = Bytes(cached.read(units_start..range.end.next_multiple_of(unit)));
+        let grows = old_length < range.end;
+        let added = self.add(name, Change::Data { range, grows, units_start, units }, at);
+        added.old_length = old_length;
+        added.overwrites = overwrites;
+        added.adds_images |= is_long_gap;
     }
 
-    pub(super) fn add_length(
-        &mut self,
-        name: FileName,
-        from: u32,
-        to: u32,
-        position: (u64, Stamp),
-    ) {
-        self.add(name, Content::Length { from, to }, false, position);
+    pub(super) fn add_length(&mut self, name: FileName, from: u32, to: u32, at: Position) {
+        let added = self.add(name, Change::Length { from, to }, at);
+        added.old_length = from;
+        added.adds_images = true;
     }
 
-    fn add(&mut self, name: FileName, content: Content, overwrites: bool, position: (u64, Stamp)) {
-        let (order, Stamp { event, atomic_bytes, keeps_versions }) = position;
-        let write =
-            UnsyncedWrite { order, event, name, content, atomic_bytes, keeps_versions, overwrites };
-        self.writes.push(write);
+    fn add(&mut self, name: FileName, change: Change, at: Position) -> &mut UnsyncedWrite {
+        let Stamp { event, atomic_bytes, keeps_versions, rules } = at.stamp;
+        self.writes.push(UnsyncedWrite {
+            order: at.order,
+            event,
+            name,
+            change,
+            atomic_bytes,
+            keeps_versions,
+            overwrites: false,
+            old_length: 0,
+            adds_images: atomic_bytes != SECTOR_BYTES as u32 || rules.is_real(),
+            has_failed: false,
+            names_before: rules.has_journal().then_some(at.names),
+        });
+        self.writes.last_mut().expect("a write was just added")
     }
 
     pub(super) fn start_sync(&mut self) {
@@ -163,36 +285,83 @@ impl UnsyncedWrites {
     }
 
     /// Persists the changes of length that were in flight. The caller then writes the sectors.
-    pub(super) fn complete_sync(&mut self, stable: &mut Vec<u8>) {
+    pub(super) fn complete_sync(&mut self, stable: &mut Content) {
         let synced = self.take_in_flight();
         for write in self.writes.drain(synced).filter(UnsyncedWrite::is_length) {
             write.persist(stable);
         }
     }
 
+    /// Like `complete_sync`, but keeps the parts of the writes that the sync has not covered.
+    pub(super) fn complete_sync_of_pages(
+        &mut self,
+        sync: &CompletedSync,
+        stable: &mut Content,
+        rules: DiskRules,
+    ) {
+        let synced = self.take_in_flight();
+        let pages = ByteRanges::of(sync.pages.clone());
+        let mut rest = Vec::new();
+        for write in self.writes.drain(synced.clone()) {
+            let mut parts =
+                write.parts_outside(if write.has_failed { &sync.written } else { &pages });
+            if !sync.syncs_length {
+                rest.extend(parts);
+                rest.extend(write.is_length().then_some(write));
+                continue;
+            }
+            match write.new_length() {
+                // Noise would be overwritten at once.
+                Some(length) if parts.is_empty() && !write.is_length() => stable.grow_to(length),
+                _ => write.persist_length(u32::MAX, stable, rules),
+            }
+            if let Some(length) = write.truncation() {
+                remove_range(&mut rest, length..u32::MAX);
+            }
+            parts.iter_mut().for_each(UnsyncedWrite::settle_length);
+            rest.extend(parts);
+        }
+        self.writes.splice(synced.start..synced.start, rest);
+    }
+
     pub(super) fn fake_sync(&mut self) {
         self.faked += std::mem::take(&mut self.in_flight);
     }
 
-    /// Removes the writes in the drive's cache. If one of them changes the length, their order
-    /// matters: they are then written here, and the result is `true`.
-    pub(super) fn flush_drive_cache(&mut self, stable: &mut Vec<u8>) -> bool {
-        let faked = std::mem::take(&mut self.faked);
-        let changes_length = self.writes[..faked].iter().any(UnsyncedWrite::is_length);
-        for write in self.writes.drain(..faked).filter(|_| changes_length) {
-            write.persist(stable);
+    /// Persists the oldest writes in their order. The data of a failed sync stays, since it is clean.
+    pub(super) fn persist_oldest(&mut self, count: usize, stable: &mut Content, rules: DiskRules) {
+        let mut failed = Vec::new();
+        for mut write in self.writes.drain(..count) {
+            if write.has_failed {
+                write.persist_length(u32::MAX, stable, rules);
+                write.settle_length();
+                failed.push(write);
+            } else {
+                write.persist(stable);
+                let replaced = write.truncation().map_or(write.copied_range(), |to| to..u32::MAX);
+                remove_range(&mut failed, replaced);
+            }
         }
-        changes_length
+
+        // The failed writes join the oldest group that still has members.
+        let remaining = |end: usize| if count < end { end - count + failed.len() } else { 0 };
+        let in_flight_end = remaining(self.faked + self.in_flight);
+        self.faked = remaining(self.faked);
+        self.in_flight = in_flight_end - self.faked;
+        self.writes.splice(0..0, failed);
     }
 
-    /// Forgets the data in flight. A change of length is metadata, which the next sync still writes.
-    pub(super) fn fail_sync(&mut self) {
-        let failed = self.take_in_flight();
-        let mut index = 0;
-        self.writes.retain(|write| {
-            index += 1;
-            write.is_length() || !failed.contains(&(index - 1))
-        });
+    /// Marks the data in flight within `pages` as clean. It is forgotten, unless it `may_be_written`.
+    /// A change of length is metadata, which the next sync still writes.
+    pub(super) fn fail_sync(&mut self, pages: &Range<u32>, may_be_written: bool) {
+        let in_flight = self.take_in_flight();
+        for write in &mut self.writes[in_flight] {
+            let copied = write.copied_range();
+            write.has_failed |= copied.start.max(pages.start) < copied.end.min(pages.end);
+        }
+        if !may_be_written {
+            self.writes.retain(|write| !write.has_failed);
+        }
     }
 
     /// Makes the writes in flight dirty again. `overlaps` says whether later ones share a sector.
@@ -211,5 +380,13 @@ impl UnsyncedWrites {
 
     fn take_in_flight(&mut self) -> Range<usize> {
         self.faked..self.faked + std::mem::take(&mut self.in_flight)
+    }
+}
+
+/// Removes from these writes what they have in a range that a later durable change has replaced.
+fn remove_range(writes: &mut Vec<UnsyncedWrite>, range: Range<u32>) {
+    if !writes.is_empty() {
+        let replaced = ByteRanges::of(range);
+        *writes = writes.iter().flat_map(|write| write.parts_outside(&replaced)).collect();
     }
 }

@@ -195,7 +195,7 @@ proptest! {
         let mut bench = Bench::new(600, 512);
         (1..).zip(before).for_each(|(version, step)| change(&mut bench, step, version));
         let (file, synced) = (bench.file.id, bench.content());
-        bench.disk.start_sync(file);
+        bench.disk.start_sync(file, None);
         (11..).zip(during).for_each(|(version, step)| change(&mut bench, step, version));
         bench.disk.complete_sync(file, 0);
         prop_assert_eq!(bench.content_after(&[]), synced);
@@ -261,8 +261,8 @@ fn a_failed_sync_loses_the_data_but_not_the_length() {
     let mut bench = Bench::new(2, 512);
     bench.set_length(4);
     bench.write(0..3, 1);
-    bench.disk.start_sync(bench.file.id);
-    bench.disk.fail_sync(bench.file.id, FailedSync::default());
+    bench.disk.start_sync(bench.file.id, None);
+    bench.disk.fail_sync(bench.file.id, FailedSync::default(), STAMP);
     sync(&mut bench.disk, bench.file.id);
     assert_eq!((bench.content(), bench.content_after(&[])), (vec![1, 1, 1, 0], vec![0; 4]));
 }

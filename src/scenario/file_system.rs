@@ -1,0 +1,65 @@
+//! The field `file_system`: which file system the nodes' disks have.
+//!
+//! ```text
+//!   file_system: Posix
+//! ```
+//!
+//! The public type of a scenario's disk cannot gain fields, so the loader reads this one beside it.
+
+use super::model::{Fault, FaultSpec};
+use crate::{
+    base::text::decode::decode_parsed,
+    engine::{sim::runner::Catalog, storage::file_system::FileSystem},
+    scenario::prelude::*,
+};
+
+/// The name of the field.
+pub(crate) const SECTION: &str = "file_system";
+
+/// Returns the file system of the scenario at `root`.
+pub(super) fn parse(
+    text: &str,
+    root: &SyntaxNode,
+    catalog: &Catalog,
+    faults: &[Fault],
+) -> Result<FileSystem, Vec<Diagnostic>> {
+    let stated = root.field(text, SECTION);
+    let file_system = match stated {
+        Some(node) => decode_parsed(text, node, node.span)?,
+        None if catalog.traced_program.is_empty() => FileSystem::Simple,
+        None => FileSystem::Ext4,
+    };
+    let span = stated.unwrap_or(root).span;
+
+    if file_system == FileSystem::Simple {
+        if catalog.traced_program.is_empty() {
+            return Ok(file_system);
+        }
+        let message = "a traced program needs directories, and `Simple` has none";
+        let error = Diagnostic::error(Code::BadSetting, span, message).label("here");
+        return Err(vec![error.help("write `Ext4` or `Posix`")]);
+    }
+    let nodes = root.field(text, "faults").map_or(&[][..], SyntaxNode::items);
+    match faults.iter().enumerate().find(|(_, fault)| keeps_sectors(fault)) {
+        None => Ok(file_system),
+        Some((index, Fault { id, .. })) => {
+            let message =
+                format!("`{id}` lists `sectors`, but a crash under `{file_system:?}` keeps writes");
+            let span = nodes.get(index).map_or(span, |node| node.span);
+            let error = Diagnostic::error(Code::BadSetting, span, message).label("here");
+            Err(vec![error.help(format!(
+                "remove `sectors`, and name what survives: \
+                 `crash_images: (kept: [(fault: {id:?}, write: 1)])`"
+            ))])
+        }
+    }
+}
+
+fn keeps_sectors(fault: &Fault) -> bool {
+    match &fault.r#do {
+        FaultSpec::Crash { sectors, .. } | FaultSpec::FailForce { sectors, .. } => {
+            sectors.as_ref().is_some_and(|sectors| !sectors.is_empty())
+        }
+        _ => false,
+    }
+}
