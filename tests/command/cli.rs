@@ -483,7 +483,7 @@ fn protocols() -> Vec<String> {
         let row: Value = serde_json::from_str(line).unwrap();
         row["name"].as_str().unwrap().to_owned()
     });
-    names.filter(|name| name != "Process").collect()
+    names.filter(|name| name != "Process" && name != "Engine").collect()
 }
 
 #[test]

@@ -328,7 +328,7 @@ fn explain_for_a_design_pattern_ends_with_a_scenario_to_run() {
         assert!(succeeds(&["explain", next.lines().next().unwrap()]).starts_with('#'), "{term}");
     }
     for protocol in Registry::built_in().protocols().map(ProtocolFactory::name) {
-        let has_chapter = !["Relay", "Process"].contains(&protocol);
+        let has_chapter = !["Relay", "Process", "Engine"].contains(&protocol);
         assert_eq!(
             succeeds(&["explain", protocol]).contains("\nTo run ("),
             has_chapter,

@@ -63,5 +63,6 @@ mod story;
 mod subprocess;
 mod sweep;
 mod system;
+mod traced;
 mod warnings;
 mod words;

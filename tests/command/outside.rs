@@ -11,6 +11,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod example;
+mod file_systems;
 mod protocols;
 mod published;
 mod starter;

@@ -6,6 +6,7 @@
 
 mod command;
 mod differential;
+mod file_systems;
 mod frontier;
 mod generated;
 mod hidden;

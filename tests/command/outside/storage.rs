@@ -12,7 +12,7 @@ use crate::{
 use serde_json::Value;
 use std::{fs, sync::LazyLock};
 
-static STORAGE: LazyLock<Example> =
+pub(super) static STORAGE: LazyLock<Example> =
     LazyLock::new(|| Example::build("storage", copy_of("tests/storage/scenarios")));
 
 /// The seed on which `record.ron` keeps only a part of a record of 40 sectors.
@@ -48,7 +48,7 @@ fn failures(sweep: &str) -> Vec<Value> {
 }
 
 /// Returns the smallest seed of a failing sweep that violates this property.
-fn failing_seed(sweep: &str, property: &str) -> String {
+pub(super) fn failing_seed(sweep: &str, property: &str) -> String {
     let all = failures(sweep);
     let found = all.iter().find(|it| it["fingerprint"].as_str().unwrap().starts_with(property));
     found.unwrap_or_else(|| panic!("{sweep}: {all:?}"))["smallest_seed"]
@@ -58,7 +58,7 @@ fn failing_seed(sweep: &str, property: &str) -> String {
 }
 
 /// Runs a command that must end with this code, and returns all that it prints.
-fn screen(line: &str, code: i32) -> String {
+pub(super) fn screen(line: &str, code: i32) -> String {
     let output = STORAGE.call(&line.split(' ').collect::<Vec<_>>());
     let errors = output.stderr.clone();
     unwrapped(&(output.expect_code(code) + &errors))

@@ -1,0 +1,291 @@
+//! `Engine`: a program's file calls are traced, whatever the program does.
+//!
+//! ```text
+//!   drivers in sh              mistakes, limits, and the end of every process and folder
+//!   tests/engines/calls.c      each way to write and sync
+//!   `new engine`               from the planted bug to a green guard
+//! ```
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+#![expect(clippy::disallowed_methods, reason = "it waits for processes")]
+
+use crate::{parallel::map_in_parallel, programs::Folder};
+use serde_json::Value;
+use std::{
+    fs,
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+/// A write, and then a power failure that loses all that is not synced.
+const SCENARIO: &str = r#"Scenario(
+    title: "t",
+    protocol: Engine(value_bytes: 16),
+    workload: Requests([(at: "5ms", ask: Write(key: 0, value: 7))]),
+    faults: [(id: "power", when: At("50ms"), do: Crash(node: "db", down: "1ms", names: 0, sectors: []))],
+    run: (for: "100ms"),
+)"#;
+const RUN: [&str; 4] = ["run", "s.ron", "--program", "sh driver.sh"];
+const SAVE: &str = r#"echo "$value" >"$key"; sync "$key""#;
+
+/// Creates a folder with the scenario, and a driver that keeps each key in a file.
+fn with_driver(name: &str, on_open: &str, on_set: &str) -> Folder {
+    let folder = Folder::new(&format!("traced_{name}"));
+    let script = format!(
+        "home=$PWD; cd \"$SPLITBRAIN_DATA\"; echo \"$$ $PWD\" >>\"$home/boots\"\n{on_open}\necho ok\n\
+         while read -r verb key value; do case $verb in\n\
+         get) value=; [ ! -f \"$key\" ] || read -r value <\"$key\"; echo \"ok ${{value:--}}\";;\n\
+         set) {on_set}; echo ok;;\nclose) echo ok;;\nesac; done\n"
+    );
+    folder.write("driver.sh", &script);
+    folder.write("s.ron", SCENARIO);
+    folder
+}
+
+/// Runs the scenario with further arguments, and checks that nothing outlives the command.
+#[track_caller]
+fn run(folder: &Folder, code: i32, arguments: &[&str]) -> String {
+    let screen = folder.expect(code, &[&RUN[..], arguments].concat());
+    assert_eq!(leftovers(folder), [""; 0]);
+    screen.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the boots whose process or scratch folder still exists.
+fn leftovers(folder: &Folder) -> Vec<String> {
+    let remains = |line: &&str| {
+        let (process, data) = line.split_once(' ').unwrap();
+        let status = fs::read_to_string(format!("/proc/{process}/stat"));
+        status.is_ok_and(|it| !it.contains(") Z ")) || Path::new(data).parent().unwrap().exists()
+    };
+    folder.read("boots").lines().filter(remains).map(str::to_owned).collect()
+}
+
+fn wait_until(mut is_done: impl FnMut() -> bool) {
+    for _ in 0..3_000 {
+        if is_done() {
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    panic!("still waiting after 30 seconds");
+}
+
+#[test]
+fn a_write_survives_only_with_its_sync_and_under_posix_that_of_its_directory() {
+    let synced = with_driver("synced", "", SAVE);
+    run(&synced, 0, &[]);
+    let lost = run(&synced, 1, &["--set", "file_system=Posix"]);
+    assert!(lost.contains("lost the creation of key0"), "{lost}");
+    assert!(lost.contains("fails under `Posix`, but not under `Ext4`"), "{lost}");
+    run(&with_driver("portable", "", &format!("{SAVE} .")), 0, &["--set", "file_system=Posix"]);
+
+    let lost = run(&with_driver("unsynced", "", r#"echo "$value" >"$key""#), 1, &[]);
+    assert!(lost.contains("key 0 is none after the recovery"), "{lost}");
+}
+
+#[test]
+fn the_story_and_the_export_show_the_run_that_failed_although_no_other_does() {
+    // Only the first process of the command writes a wrong value.
+    let on_set = format!(r#"[ "$(wc -l <"$home/boots")" -gt 1 ] || value=wrong; {SAVE}"#);
+    let folder = with_driver("unrepeatable", "", &on_set);
+    let screen = run(&folder, 1, &["--export", "files"]);
+    assert!(screen.contains("key 0 is damaged"), "{screen}");
+    assert!(screen.contains("has not failed in the same way when it was run again"), "{screen}");
+    assert_eq!(folder.read("reports/s/1/files/db/key0"), "wrong\n");
+}
+
+#[test]
+fn a_program_whose_files_are_not_all_traced_never_passes() {
+    for (name, on_open, on_set, reason) in [
+        (
+            "elsewhere",
+            "cd \"$home\"",
+            r#"echo "$value" >"$key""#,
+            "has written nothing in its folder",
+        ),
+        ("outside", "", &format!(r#"{SAVE} "$home/s.ron""#), "which no simulated crash reaches"),
+        ("link", "", &format!(r#"{SAVE}; ln "$key" other || exit"#), "does not model hard links"),
+        ("pipe", "", &format!(r#"{SAVE}; mkfifo pipe; mv pipe "$key""#), "key0 is missing"),
+    ] {
+        let screen = run(&with_driver(name, on_open, on_set), 3, &[]);
+        assert!(screen.contains(reason), "{name}: {screen}");
+    }
+}
+
+#[test]
+fn a_mistake_in_the_driver_stops_the_command_with_its_reason() {
+    for (name, on_open, on_set, reason) in [
+        ("nonsense", "echo loading", SAVE, "answered `open` with `loading`"),
+        (
+            "early_exit",
+            "echo no library >&2; exit 4",
+            SAVE,
+            "code 4 before its first `ok` its last error output: no library",
+        ),
+        ("chatter", "", "echo saving", "answered `set` with `saving`"),
+    ] {
+        let screen = run(&with_driver(name, on_open, on_set), 1, &[]);
+        assert!(screen.contains(reason), "{name}: {screen}");
+    }
+    let missing =
+        with_driver("missing", "", SAVE).expect(2, &["run", "s.ron", "--program", "./absent"]);
+    assert!(missing.contains("`./absent` was not found"), "{missing}");
+}
+
+#[test]
+fn a_recovery_that_fails_is_the_failure_of_its_seed() {
+    let limit = ["--program-timeout", "1s"];
+    for (name, on_recovery, reason) in [
+        (
+            "error",
+            "echo err $PWD is locked; exit",
+            "`open` returned an error: $SPLITBRAIN_DATA is locked",
+        ),
+        (
+            "abort",
+            "echo bad page >&2; kill -s ABRT $$",
+            "it died of SIGABRT during `open` its last error output: bad page",
+        ),
+    ] {
+        let folder = with_driver(name, &format!("if [ -f key0 ]; then {on_recovery}; fi"), SAVE);
+        let screen = run(&folder, 1, &limit);
+        assert!(screen.contains(reason), "{name}: {screen}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_recovery_that_hangs_is_killed_and_its_files_can_be_exported() {
+    let folder = with_driver("hang", "if [ -f key0 ]; then sleep 60; fi", SAVE);
+    let screen = run(&folder, 1, &["--program-timeout", "1s", "--export", "files"]);
+    assert!(screen.contains("it did not answer within 1s during `open`"), "{screen}");
+    assert_eq!(folder.read("reports/s/1/files/db/key0"), "0000000000000007\n");
+}
+
+#[test]
+fn an_interrupted_creation_is_a_failure_of_its_own_that_a_setting_excludes() {
+    let on_open = "if [ -f header ] && [ ! -s header ]; then echo err no header; exit; fi\n\
+                   [ -f header ] || { : >header; sync header; echo v1 >header; sync header; }";
+    let folder = with_driver("creation", on_open, SAVE);
+    let early =
+        r#"(id: "early", when: At("1500us"), do: Crash(node: "db", down: "1ms", sectors: [])), "#;
+    folder.write(
+        "s.ron",
+        &SCENARIO.replace("faults: [", &format!("faults: [{early}")).replace("5ms", "20ms"),
+    );
+    let screen = run(&folder, 1, &[]);
+    assert!(
+        screen.contains("atomic_creation: at 0.002s, after a crash during the engine's"),
+        "{screen}"
+    );
+    run(&folder, 0, &["--set", "protocol.atomic_creation=false"]);
+}
+
+#[test]
+fn a_clean_close_must_keep_every_write() {
+    let closes = ["--set", r#"protocol.closes="100%""#];
+    run(&with_driver("close", "", SAVE), 0, &closes);
+    let folder = with_driver("lossy_close", "trap 'rm -f key0' EXIT", SAVE);
+    run(&folder, 0, &[]);
+    let screen = run(&folder, 1, &closes);
+    assert!(screen.contains("db closed its engine, and opened it again"), "{screen}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_process_and_no_folder_outlives_a_signal() {
+    for signal in ["INT", "KILL"] {
+        let folder = with_driver(
+            signal,
+            "",
+            r#"sh -c 'echo "$$ $PWD" >>"$0/boots"; exec sleep 60' "$home""#,
+        );
+        let mut command = folder.command(&[&RUN[..], &["--program-timeout", "60s"]].concat());
+        let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        wait_until(|| {
+            fs::read_to_string(folder.0.join("boots")).is_ok_and(|it| it.lines().count() == 2)
+        });
+        assert_eq!(leftovers(&folder).len(), 2);
+
+        let kill = format!("kill -s {signal} {}", child.id());
+        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+        assert_eq!(child.wait().unwrap().code(), (signal == "INT").then_some(130));
+        wait_until(|| leftovers(&folder).is_empty());
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_way_to_write_and_sync_has_its_verdict() {
+    const PASS: (i32, &str) = (0, "PASS");
+    const LOSS: (i32, &str) = (1, "crash_consistency");
+    let folder = Folder::new("traced_calls");
+    let engines = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/engines");
+    // Rust links with this compiler, so it is present.
+    let mut compiler = Command::new("cc");
+    compiler
+        .arg(engines.join("calls.c"))
+        .args(["-w", "-pthread", "-o"])
+        .arg(folder.0.join("calls"));
+    assert!(compiler.status().unwrap().success());
+
+    let cases = [
+        ("fdatasync dsync rwf_dsync dup fork thread fallocate syncfs", "Ext4", PASS),
+        ("msync timed_wait random nested_unsynced", "Ext4", PASS),
+        ("nested", "Posix", PASS),
+        ("unsynced sync_file_range late_thread map_unsynced msync_first_page", "Ext4", LOSS),
+        ("nested_unsynced", "Posix", LOSS),
+        ("mprotect", "Ext4", (3, "log differs at offset")),
+        ("uring", "Ext4", (3, "does not model `io_uring`")),
+        ("link", "Ext4", (3, "does not model hard links")),
+    ];
+    let each = |&(ways, system, verdict): &(&'static str, _, _)| {
+        ways.split(' ').map(move |way| (way, system, verdict))
+    };
+    map_in_parallel(
+        &cases.iter().flat_map(each).collect::<Vec<_>>(),
+        |(way, system, (code, text))| {
+            let (scenario, program) = (engines.join("power.ron"), format!("./calls {way}"));
+            let arguments = [
+                "-n",
+                "8",
+                "-j",
+                "1",
+                "--program",
+                &program,
+                "--set",
+                &format!("file_system={system}"),
+            ];
+            let screen = folder
+                .expect(*code, &[&["sweep", scenario.to_str().unwrap()], &arguments[..]].concat());
+            assert!(
+                screen.split_whitespace().collect::<Vec<_>>().join(" ").contains(text),
+                "{way}: {screen}"
+            );
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_starter_fails_is_shrunk_and_passes_after_its_repair() {
+    let folder = Folder::new("traced_starter");
+    folder.expect(0, &["new", "engine", "."]);
+    let call = |code, line: &str| {
+        let arguments: Vec<_> = line.split(' ').chain(["--program", "python3 store.py"]).collect();
+        folder.expect(code, &arguments)
+    };
+    let json: Value = serde_json::from_str(&call(1, "sweep store.ron -n 3 -f json")).unwrap();
+    let seed = json[0]["failures"][0]["smallest_seed"].as_str().unwrap();
+    call(0, &format!("shrink store.ron@{seed} --guard -o guard.ron"));
+    call(1, "run guard.ron");
+
+    folder.write(
+        "store.py",
+        &folder.read("store.py").replace("# self.file.truncate", "self.file.truncate"),
+    );
+    call(0, "sweep guard.ron -n 5");
+    call(0, r#"sweep store.ron -n 5 --set file_system=Posix --set protocol.closes="2%""#);
+}

@@ -1,0 +1,133 @@
+// A log of 512-byte records, which it writes in the way that its argument names. The tests list which
+// ways must pass, lose writes, or be inconclusive. A record is the request itself.
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#define IS(name) (strcmp(way, name) == 0)
+enum { RECORD = 512, PAGE = 4096, CAPACITY = 1 << 18 };
+
+static const char *way;
+static char records[CAPACITY], line[RECORD], *map;
+static int file, size;
+
+static void sync_directory(const char *path) {
+    int directory = open(path, O_RDONLY);
+    fsync(directory);
+    close(directory);
+}
+
+static void *sync_file(void *unused) {
+    fdatasync(file);
+    return NULL;
+}
+
+static void wait_for_time_of_day(void) {
+    pthread_cond_t never = PTHREAD_COND_INITIALIZER;
+    pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    struct timespec now, deadline;
+    clock_gettime(CLOCK_REALTIME, &deadline);
+    deadline.tv_nsec += 2000000;
+    pthread_mutex_lock(&lock);
+    do {
+        pthread_cond_timedwait(&never, &lock, &deadline);
+        clock_gettime(CLOCK_REALTIME, &now);
+    } while (now.tv_sec == deadline.tv_sec && now.tv_nsec < deadline.tv_nsec);
+}
+
+// Creates a file whose name has the time of day and bytes from both sources of randomness.
+static void create_random_name(void) {
+    unsigned first, second;
+    char name[64];
+    getrandom(&first, sizeof first, 0);
+    read(open("/dev/urandom", O_RDONLY), &second, sizeof second);
+    sprintf(name, "%08x%08x%ld", first, second, (long)time(NULL));
+    if (open(name, O_CREAT | O_EXCL | O_WRONLY, 0644) < 0) abort();
+}
+
+static void open_log(void) {
+    int is_mapped = IS("msync") || IS("msync_first_page") || IS("map_unsynced") || IS("mprotect");
+    int is_nested = IS("nested") || IS("nested_unsynced");
+    if (is_nested) mkdir("inner", 0755);
+    int flags = O_CREAT | O_RDWR | (is_mapped ? 0 : O_APPEND) | (IS("dsync") ? O_DSYNC : 0);
+    file = open(is_nested ? "inner/log" : "log", flags, 0644);
+    int length = read(file, records, CAPACITY);
+    while (size + RECORD <= length && records[size] == 's') size += RECORD;
+    ftruncate(file, is_mapped ? CAPACITY : size);
+    fsync(file);
+    sync_directory(".");
+    if (IS("nested")) sync_directory("inner");
+
+    if (is_mapped) map = mmap(NULL, CAPACITY, PROT_READ | (IS("mprotect") ? 0 : PROT_WRITE), MAP_SHARED, file, 0);
+    if (IS("mprotect")) mprotect(map, CAPACITY, PROT_READ | PROT_WRITE);
+    if (IS("dup")) file = dup2(file, 40);
+    if (IS("fallocate")) fallocate(file, FALLOC_FL_KEEP_SIZE, 0, CAPACITY);
+    if (IS("uring") && syscall(SYS_io_uring_setup, 8, line) < 0) exit(9);
+    if (IS("link") && link("log", "other") < 0) exit(9);
+    if (IS("timed_wait")) wait_for_time_of_day();
+    if (IS("random")) create_random_name();
+}
+
+// Returns whether the whole record is written.
+static int append(void) {
+    struct iovec parts[] = {{line, 100}, {line + 100, RECORD - 100}};
+    if (map) {
+        memcpy(map + size, line, RECORD);
+        if (!IS("map_unsynced")) msync(map + (IS("msync_first_page") ? 0 : size / PAGE * PAGE), PAGE, MS_SYNC);
+        return 1;
+    }
+    if (IS("fork")) {
+        int status;
+        if (fork() == 0) _exit(writev(file, parts, 2) != RECORD || fsync(file) < 0);
+        return wait(&status) > 0 && status == 0;
+    }
+    if (IS("rwf_dsync")) return pwritev2(file, parts, 2, -1, RWF_DSYNC) == RECORD;
+    if (writev(file, parts, 2) != RECORD) return 0;
+
+    if (IS("thread") || IS("late_thread")) {
+        pthread_t thread;
+        pthread_create(&thread, NULL, sync_file, NULL);
+        return (IS("thread") ? pthread_join(thread, NULL) : pthread_detach(thread)) == 0;
+    }
+    if (IS("sync_file_range")) return sync_file_range(file, 0, 0, 7) == 0;
+    if (IS("syncfs")) return syncfs(file) == 0;
+    return IS("dsync") || IS("unsynced") || fdatasync(file) == 0;
+}
+
+static const char *find(const char *request) {
+    char key[RECORD];
+    const char *found = "-";
+    int length = sprintf(key, " %.*s ", (int)strcspn(request, "\n"), request);
+    for (char *at = records; (at = memmem(at, records + size - at, key, length)); at++) found = at + length;
+    return found;
+}
+
+int main(int argc, char **argv) {
+    way = argv[1];
+    if (chdir(getenv("SPLITBRAIN_DATA")) < 0) return 1;
+    open_log();
+    dprintf(STDOUT_FILENO, "ok\n");
+    while (memset(line, 0, RECORD), fgets(line, RECORD, stdin)) {
+        if (line[0] == 'g') {
+            const char *value = find(line + strlen("get "));
+            dprintf(STDOUT_FILENO, "ok %.*s\n", (int)strcspn(value, " \n"), value);
+        } else if (append()) {
+            memcpy(records + size, line, RECORD);
+            size += RECORD;
+            dprintf(STDOUT_FILENO, "ok\n");
+        } else {
+            dprintf(STDOUT_FILENO, "err %m\n");
+        }
+    }
+}
