@@ -9,7 +9,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 pub(crate) mod law;
-mod shipped;
+pub(crate) mod shipped;
 
 use crate::{
     programs::{Folder, assert_contains},

@@ -123,6 +123,12 @@ fn the_bug_in_the_example_protocol_is_found_shrunk_explained_and_fixed() {
 
 #[test]
 #[ignore = "slow"]
+fn the_law_of_stories_holds_for_the_example_bug() {
+    BOX_OFFICE.check_stories(&[crate::story::law::Case::new(PLANTED, 1..1_001)]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn explore_finds_the_example_bug_and_no_violation_after_the_fix() {
     let found = call(&["explore", PLANTED]);
     assert_eq!(found.code, Some(1), "{}{}", found.stdout, found.stderr);

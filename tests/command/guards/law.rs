@@ -53,7 +53,7 @@ pub(crate) fn set_flags(sets: &[String]) -> Vec<String> {
 }
 
 impl Program<'_> {
-    fn call(&self, arguments: &[&[String]]) -> Output {
+    pub(crate) fn call(&self, arguments: &[&[String]]) -> Output {
         Command::new(self.path).current_dir(self.home).args(arguments.concat()).output().unwrap()
     }
 

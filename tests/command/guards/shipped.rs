@@ -24,14 +24,14 @@ use std::{
 
 const NO_OMISSION: &str = "ablate=[]";
 
-struct Shipped {
+pub(crate) struct Shipped {
     /// Its path below `scenarios`, without the extension.
-    name: String,
-    text: String,
+    pub(crate) name: String,
+    pub(crate) text: String,
 }
 
 impl Shipped {
-    fn all() -> Vec<Self> {
+    pub(crate) fn all() -> Vec<Self> {
         let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
         let mut all = Vec::new();
@@ -53,7 +53,7 @@ impl Shipped {
     }
 
     /// Returns its steps and settings, as the playground lists them.
-    fn outline(&self) -> Value {
+    pub(crate) fn outline(&self) -> Value {
         let request = json!({ "type": "run", "text": self.text, "detailed_events": 1 });
         let response = respond(&Registry::built_in(), &request.to_string(), |_, _| {});
         serde_json::from_str::<Value>(&response).unwrap()["run"].take()

@@ -5,6 +5,7 @@
 use crate::{
     guards::law::{Case, Program, assert_law_holds},
     parallel::map_in_parallel,
+    story,
 };
 use std::{
     fs,
@@ -57,6 +58,13 @@ impl Example {
     pub(super) fn check_guards(&self, cases: &[Case]) {
         let program = Program { path: &self.program, home: &self.home };
         assert_law_holds(&map_in_parallel(cases, |case| program.check(case)), cases.len());
+    }
+
+    /// Checks the law of stories on each case, all of which must fail.
+    pub(super) fn check_stories(&self, cases: &[story::law::Case]) {
+        let program = Program { path: &self.program, home: &self.home };
+        let outcomes = map_in_parallel(cases, |case| story::law::check(&program, case));
+        story::law::assert_law_holds(outcomes, cases.len());
     }
 
     /// Runs a command whose arguments have no spaces, asserts its exit code, and returns its stdout.

@@ -6,8 +6,9 @@
 
 use super::example::{Example, copy_of, unwrapped};
 use crate::{
-    amount::amount,
+    amount::{amount, seed_range},
     guards::law::{Case, words},
+    story,
 };
 use std::sync::LazyLock;
 
@@ -65,6 +66,47 @@ fn the_law_of_guards_holds_for_each_planted_bug() {
         seeds: words(&format!("--start {seed} -n 20")),
     };
     PROTOCOLS.check_guards(&bugs.map(case).collect::<Vec<_>>());
+}
+
+/// The flags of the other planted bugs and of the published ones, each with a failing seed.
+const OTHER_BUGS: [(&str, u64); 12] = [
+    ("paxos.ron --set protocol.bug=UnsyncedPromise", PAXOS_SEED),
+    ("gateway.ron --set protocol.fencing=false", 1),
+    ("viewstamped_late_messages.ron", 1),
+    ("kafka.ron", 1038),
+    ("kafka.ron --chaos --set protocol.truncate=EpochOnce", 1378),
+    ("chord.ron", 1),
+    ("epaxos.ron", 2972),
+    ("announcer.ron --set protocol.variant=SendFirst", 1),
+    ("announcer.ron --set protocol.variant=Impatient", 1),
+    ("announcer.ron --set protocol=Majority(needs:Half)", 1),
+    ("announcer.ron --set protocol=Ledger(variant:Forgetful) --set checks=[Delivery]", 1),
+    ("relay.ron", 1),
+];
+
+#[test]
+#[ignore = "slow"]
+fn the_law_of_stories_holds_for_each_planted_and_published_bug() {
+    let mut cases = Vec::new();
+    for (name, bug, seed, _) in BUGS {
+        cases.push(story::law::Case::new(&format!("{name}.ron --set protocol.bug={bug}"), seed..seed + 1));
+    }
+    cases.extend(OTHER_BUGS.map(|(line, seed)| story::law::Case::new(line, seed..seed + 1_000)));
+    PROTOCOLS.check_stories(&cases);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_law_of_stories_holds_for_planted_bugs_on_other_seeds() {
+    let mut cases = Vec::new();
+    for round in seed_range(amount(1, 4)) {
+        let first = round * 10_000;
+        for (name, bug, ..) in BUGS {
+            let line = format!("{name}.ron --set protocol.bug={bug}");
+            cases.push(story::law::Case::new(&line, first..first + 50_000));
+        }
+    }
+    PROTOCOLS.check_stories(&cases);
 }
 
 #[test]

@@ -6,8 +6,9 @@
 
 use super::example::{Example, copy_of, unwrapped};
 use crate::{
-    amount::amount,
+    amount::{amount, seed_range},
     guards::law::{Case, words},
+    story,
 };
 use serde_json::Value;
 use std::{fs, sync::LazyLock};
@@ -219,6 +220,20 @@ fn each_planted_bug_is_found_and_its_guard_obeys_the_law() {
         }
     };
     STORAGE.check_guards(&BUGS.map(case));
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_law_of_stories_holds_for_each_planted_bug() {
+    let mut cases = Vec::new();
+    for round in seed_range(amount(1, 2)) {
+        let first = round * 10_000;
+        for (bug, ..) in BUGS {
+            let case = story::law::Case::new(&with_bug("small_log.ron", bug), first..first + 20_000);
+            cases.push(story::law::Case { recovered_files: &["snapshot", "log"], ..case });
+        }
+    }
+    STORAGE.check_stories(&cases);
 }
 
 #[test]
