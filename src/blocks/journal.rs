@@ -27,7 +27,10 @@
 //!
 //! Based on Mohan et al. (1992) for the log and Alagappan et al. (2018) for corruption detection.
 
-use crate::{base::ids::Lsn, blocks::prelude::*, engine::storage::disk::FileName};
+use crate::{
+    base::ids::Lsn, blocks::prelude::*, engine::storage::disk::FileName,
+    engine::storage::outcome::WriteName,
+};
 use frame::{Frame, Kind};
 use serde::Serialize;
 
@@ -85,12 +88,13 @@ fn segment_file(segment: u32) -> FileName {
 }
 
 /// Names the frame at the start of these bytes, for a story.
-pub(crate) fn name_frame(bytes: &[u8]) -> Option<String> {
+pub(crate) fn name_frame(bytes: &[u8]) -> Option<WriteName> {
     let (frame, _) = frame::decode(bytes, Verify::Alone)?;
-    Some(match frame.kind {
-        frame::Kind::Change => format!("the frame of change {}", frame.lsn),
-        frame::Kind::Seal => format!("the seal after change {}", frame.lsn),
-    })
+    let (noun, plural) = match frame.kind {
+        frame::Kind::Change => ("record", "records"),
+        frame::Kind::Seal => ("the seal after record", "the seals after records"),
+    };
+    Some(WriteName::Numbered { noun, plural, number: frame.lsn.0 })
 }
 
 /// Reads all segment files. The handler's later effects wait for the reads.

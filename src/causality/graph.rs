@@ -42,6 +42,8 @@ pub(crate) enum Vertex {
     Call(usize),
     /// The receipt of a message, with its send.
     Message(EventId),
+    /// A message that was still on its way when its receiver acted: its receipt, and that act.
+    InFlight(EventId, EventId),
     Timer(EventId),
     /// A handler of a user's protocol with all that it did, by the event of its input.
     Turn(EventId),
@@ -68,6 +70,8 @@ pub(crate) enum Vertex {
     Fact(usize),
     /// A synced record that reports no fact.
     Record(EventId),
+    /// A change to a file or to the directory.
+    FileChange(EventId),
     /// A citation of the witness that no other vertex stands for.
     Citation(usize),
     /// An event that a subscriber never finished handling.

@@ -14,6 +14,7 @@
 //! and `why`, show that the failure needs a step.
 
 pub(crate) mod faults;
+pub(crate) mod files;
 pub(crate) mod graph;
 mod prelude;
 pub(crate) mod protocol;

@@ -14,9 +14,11 @@
 mod dependencies;
 mod interruptions;
 mod request;
+pub(crate) mod responses;
 mod roots;
 pub(crate) mod states;
 pub(crate) mod subjects;
+mod symptoms;
 pub(crate) mod turns;
 
 use super::faults::{Faults, node_at};
@@ -24,6 +26,7 @@ use crate::{
     causality::prelude::*,
     checkers::{Citation, FindingKind, Witness},
     engine::events::operations::OpOutcome,
+    scenario::run::PANIC,
 };
 use subjects::Subject;
 use turns::{Statement, Turns};
@@ -43,10 +46,12 @@ pub(crate) struct ProtocolGraph<'a> {
     pub(crate) witness: &'a Witness,
     /// Whether the violation is that something came late or never.
     is_waiting: bool,
-    /// Whether the property is one of the protocol's own invariants.
+    /// Whether the property is one of the protocol's own invariants, or its handlers must not panic.
     is_invariant: bool,
     /// Nothing after this time is a cause.
     horizon: Time,
+    /// The input of the last handler of a run that has panicked.
+    pub(crate) last_input: Option<EventId>,
 }
 
 impl<'a> ProtocolGraph<'a> {
@@ -69,8 +74,10 @@ impl<'a> ProtocolGraph<'a> {
             subjects: Set::new(),
             witness,
             is_waiting: kind != FindingKind::Occurred,
-            is_invariant: run.catalog.invariants.iter().any(|it| it.name == property),
+            is_invariant: property == PANIC
+                || run.catalog.invariants.iter().any(|it| it.name == property),
             horizon: horizon.unwrap_or(Time::MAX),
+            last_input: witness.citations.first().filter(|_| property == PANIC).map(|it| it.event),
         };
 
         for (index, citation) in witness.citations.iter().enumerate().rev() {
@@ -99,6 +106,9 @@ impl<'a> ProtocolGraph<'a> {
 
     fn cited_vertex(&self, index: usize, citation: &Citation) -> Option<Vertex> {
         let run = self.run;
+        if let Some(input) = self.last_input {
+            return Some(Vertex::Turn(input));
+        }
         if self.is_invariant {
             return Some(Vertex::Citation(index));
         }
@@ -139,6 +149,7 @@ impl<'a> ProtocolGraph<'a> {
                 Vertex::Citation(index) => {
                     found.extend(self.turns.subjects(self.witness.citations[index].event));
                 }
+                Vertex::Turn(input) => found.extend(self.turns.subjects(input)),
                 _ => {}
             }
         }

@@ -9,6 +9,7 @@ pub mod client_history;
 pub mod context;
 pub mod declarations;
 pub mod disk_handle;
+pub(crate) mod engine_error;
 mod events;
 pub(crate) mod fault_hints;
 pub mod files;

@@ -18,7 +18,7 @@ use crate::{
     report::{
         architecture::partitioned_nodes,
         page::{sequence_drawings, waterfall_drawings},
-        story::{self, Key, Step, StepKind, Story},
+        story::{self, Key, Step, StepKind, Story, can_explain},
     },
     scenario::run::Run,
 };
@@ -31,7 +31,7 @@ const STEPS_MAX: usize = 40;
 
 /// Returns the story that `splitbrain run` prints.
 pub(super) fn story_of(run: &Run) -> Option<Story> {
-    Story::of(run).filter(|_| !run.has_panicked())
+    Story::of(run).filter(|_| can_explain(run))
 }
 
 pub(super) fn failure(run: &Run, story: &Story) -> Value {

@@ -19,6 +19,7 @@ use crate::{
     engine::api::{
         context::Ctx,
         disk_handle::DiskHandle,
+        engine_error::raise_engine_error,
         invariants::{Cluster, Invariant},
         protocol::Protocol,
         replayable::Replayable,
@@ -208,7 +209,8 @@ impl<E: KeyValueEngine> KeyValue<E> {
 
     fn halt(&mut self, halt: Halt, ctx: &mut Ctx<'_, Self>) {
         match halt {
-            Halt::Error(error) => ctx.stop_on_error(error),
+            Halt::Error(_) if ctx.stop_if_disk_has_failed() => {}
+            Halt::Error(error) => raise_engine_error(&error),
             Halt::Anomaly(anomaly) => self.anomaly = Some(anomaly),
         }
     }

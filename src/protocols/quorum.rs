@@ -61,6 +61,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod card;
 mod guarantees;
 
@@ -311,8 +312,12 @@ impl Protocol for Quorum {
     }
 
     fn declarations(config: &Config) -> Declarations {
-        crate::vocabulary::declare(events::REGISTERS)
-            .with_placement(Placement { nodes: config.replicas(), copies: config.n })
+        let placement = Placement { nodes: config.replicas(), copies: config.n };
+        Declarations {
+            caption: Some(captions::caption),
+            symptoms: guarantees::SYMPTOMS,
+            ..crate::vocabulary::declare(events::REGISTERS).with_placement(placement)
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

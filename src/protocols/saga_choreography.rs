@@ -73,6 +73,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod card;
 mod guarantees;
 mod messaging;
@@ -377,6 +378,7 @@ impl Protocol for SagaChoreography {
         let steps = config.steps.iter().map(|step| step.name.clone()).collect();
         Declarations {
             saga_steps: steps,
+            caption: Some(captions::caption),
             ..crate::vocabulary::declare_in(crate::vocabulary::sentences::ORDERS, events::SAGAS)
         }
     }

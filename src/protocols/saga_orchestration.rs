@@ -69,6 +69,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod card;
 mod guarantees;
 mod outline;
@@ -345,6 +346,7 @@ impl Protocol for SagaOrchestration {
         let steps = config.plan().steps.iter().map(|step| step.name.clone()).collect();
         Declarations {
             saga_steps: steps,
+            caption: Some(captions::caption),
             ..crate::vocabulary::declare_in(crate::vocabulary::sentences::ORDERS, events::SAGAS)
         }
     }

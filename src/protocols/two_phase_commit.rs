@@ -361,7 +361,10 @@ impl Protocol for TwoPhaseCommit {
     }
 
     fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare(events::TWO_PHASE_COMMIT)
+        Declarations {
+            caption: Some(formatting::caption),
+            ..crate::vocabulary::declare(events::TWO_PHASE_COMMIT)
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

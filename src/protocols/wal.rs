@@ -65,6 +65,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod card;
 mod guarantees;
 
@@ -347,6 +348,7 @@ impl Protocol for Wal {
     fn declarations(_: &Config) -> Declarations {
         Declarations {
             name_write: Some(pages::name_write),
+            caption: Some(captions::caption),
             ..crate::vocabulary::declare(events::WAL)
         }
     }

@@ -7,7 +7,7 @@
 use super::event_format::clipped;
 use crate::{
     checkers::{CheckResult, Citation, Witness, check_result},
-    engine::sim::progress::is_hang,
+    engine::{api::engine_error::is_engine_error, sim::progress::is_hang},
     report::prelude::*,
     scenario::run::{PANIC, is_program_failure},
 };
@@ -48,6 +48,11 @@ pub(crate) fn shown_name(result: &CheckResult) -> &'static str {
         _ if is_program_failure(result) => "exception",
         Verdict::Violated(witness) if result.property == PANIC && is_hang(&witness.sentence) => {
             "hang"
+        }
+        Verdict::Violated(witness)
+            if result.property == PANIC && is_engine_error(&witness.sentence) =>
+        {
+            "error"
         }
         _ => result.property,
     }

@@ -15,6 +15,7 @@ mod deliveries;
 mod events;
 mod exchanges;
 mod faults;
+mod file_names;
 mod follow;
 mod groups;
 mod key;
@@ -23,6 +24,7 @@ mod needed;
 mod protocol;
 mod protocol_turns;
 mod request;
+mod responses;
 mod selection;
 pub(super) mod sequence;
 mod setup;
@@ -34,12 +36,12 @@ mod system_steps;
 mod tests;
 pub(super) mod waterfall;
 
+pub(super) use file_names::{describe_series, is_same_series};
 pub(crate) use follow::follow;
 pub(crate) use key::Key;
 pub(crate) use lines::{Length, step_lines};
 pub(super) use setup::safeguard;
 pub(crate) use step::{Step, StepKind};
-pub(super) use storage::{describe_series, is_same_series};
 
 #[doc(hidden)]
 #[deprecated]
@@ -69,7 +71,7 @@ use events::Wording;
 use protocol::ProtocolSlice;
 use selection::{Candidate, ROOM, STATE_ROOM, Selected};
 use setup::Circumstances;
-pub(crate) use storage::has_disturbed_files;
+use storage::has_disturbed_files;
 use system::SystemSlice;
 
 /// A longer run is not recorded again for its story, which then has only faults and cited events.
@@ -123,10 +125,16 @@ pub(crate) fn record(plan: &Plan, seed: Seed, events: Option<u64>) -> Option<Run
     Some(runner.run(seed, Recording::Full)).filter(|run| run.counters.events < STORY_EVENTS_MAX)
 }
 
-/// Returns whether the steps of a run can explain its failure. Those of a panic cannot, unless a
-/// program's handler has raised an exception, or it has followed a crash of a node with files.
+/// Returns whether the steps of a run can explain its failure. Those of a panic cannot if it came from a
+/// built-in checker or a system, or if a program has failed without an exception or a crash of its files.
 pub(crate) fn can_explain(run: &Run) -> bool {
-    !run.has_panicked() || raised(run).is_some() || has_disturbed_files(run)
+    if !run.has_panicked() || raised(run).is_some() {
+        return true;
+    }
+    if run.catalog.runs_program || run.catalog.is_system() {
+        return has_disturbed_files(run);
+    }
+    run.details().has_wrecked_node || run.details().changes.is_some()
 }
 
 /// Returns the handlers of the slice of a system's violation, and the roles of its nodes.
@@ -166,7 +174,8 @@ impl Draft {
         let slice = graph.slice();
         let candidates = ProtocolSlice::new(graph, &slice, wording, property).candidates();
         let room = if graph.follows_states() { &STATE_ROOM[..] } else { &ROOM };
-        Self { slice, candidates, room, keys: Vec::new(), circumstances: Circumstances::default() }
+        let circumstances = Circumstances::with_symptom(graph.symptom(&slice));
+        Self { slice, candidates, room, keys: Vec::new(), circumstances }
     }
 }
 
@@ -214,10 +223,6 @@ impl Story {
         }
 
         let Selected { mut told, untold } = selection::select(run, draft.candidates, draft.room);
-        if run.has_panicked() && raised(run).is_none() && has_disturbed_files(run) {
-            // The slice of a panic has only its handler, which `storage` tells with its reads.
-            told.clear();
-        }
         let wording = Wording::of(run, &faults);
         let is_scripted = run.details().is_scripted;
         match wanted {

@@ -17,6 +17,7 @@ use crate::{
         settings::{Defaults, values::scenario_syntax},
         text::plural::join_with_and,
     },
+    engine::observe::trace::finding::PermittingSetting,
     engine::{
         api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP, Exception},
         faults::{FaultClass, chaos::FaultKind},
@@ -47,7 +48,7 @@ impl Plan {
         property: &str,
         rules: &[RuleReport],
         crashes: u64,
-    ) -> Vec<String> {
+    ) -> Vec<PermittingSetting> {
         if self.catalog.is_system() || self.catalog.runs_program {
             return Vec::new();
         }
@@ -72,13 +73,20 @@ impl Plan {
                 None => format!("{} This applies with {settings}.", exception.why),
             },
         };
-        let voiding = |property: &str| -> Vec<String> {
+        let voiding = |property: &str| -> Vec<PermittingSetting> {
             let mut own: Vec<_> =
                 exceptions.iter().filter(|it| it.breaks.contains(&property)).collect();
             if own.iter().any(|it| !it.faults.is_empty() && !it.faults.contains(&CLIENT_RETRIES)) {
                 own.retain(|it| !it.faults.contains(&CLIENT_RETRIES));
             }
-            own.into_iter().map(sentence).collect()
+            let described = own.into_iter().map(|exception| {
+                let declared = self.catalog.symptoms.iter().find(|it| it.0 == exception.settings);
+                PermittingSetting {
+                    sentence: sentence(exception),
+                    symptom: declared.map(|it| it.1),
+                }
+            });
+            described.collect()
         };
         let sentences = voiding(property);
         // A stale read is not linearizable either.

@@ -14,13 +14,15 @@ use crate::{
     engine::{
         events::invariants::InvariantStatus,
         observe::{
-            changes::{Changes, FieldChange, StateChange},
+            changes::{Changes, StateChange},
+            differences::FieldChange,
             trace::Recording,
         },
         sim::runner::Simulation,
     },
     scenario::prelude::*,
 };
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The number of trace events before a violation whose handlers' changes are recorded.
 const EVENTS_MAX: u32 = 20_000;
@@ -57,6 +59,24 @@ pub(super) fn explain(
         }
     }
     Some(changes)
+}
+
+/// Repeats a run that has panicked up to the event before the panic, and returns the changes. Returns
+/// `None` if the run does not repeat.
+pub(super) fn explain_panic(simulation: &dyn Simulation, seed: Seed) -> Option<Changes> {
+    // The first boots precede the first event.
+    let Some(events) = simulation.counters().events.checked_sub(1) else {
+        return Some(Changes::default());
+    };
+    let last = simulation.trace().latest();
+    let mut rerun = simulation.fork();
+    rerun.prepare_explanation(EventId(last.0.saturating_sub(EVENTS_MAX))..=last);
+    let repeat = AssertUnwindSafe(|| {
+        rerun.reset(seed, Recording::Full);
+        while rerun.counters().events < events && rerun.step() {}
+    });
+    catch_unwind(repeat).ok()?;
+    simulation.entries().starts_with(rerun.entries()).then(|| rerun.take_changes())
 }
 
 fn citations(status: &InvariantStatus, changes: &[StateChange]) -> Vec<Citation> {

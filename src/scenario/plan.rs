@@ -21,6 +21,7 @@ use crate::{
         support::{invariants, verdicts::assert_valid_witness},
     },
     engine::{
+        api::engine_error::is_engine_error,
         clients::RequestStream,
         events::{decoder::split_first_value, signal::Signal},
         faults::Swarm,
@@ -155,6 +156,9 @@ impl Plan {
             let reason = match &end.verdict {
                 _ if is_program_failure(end) => "the program failed",
                 Verdict::Violated(witness) if is_hang(&witness.sentence) => "the run hangs",
+                Verdict::Violated(witness) if is_engine_error(&witness.sentence) => {
+                    "the storage engine returned an error"
+                }
                 _ => "the run panicked",
             };
             return ExpectationResult::No(reason.to_owned());
@@ -398,7 +402,10 @@ impl Runner<'_> {
         let end = self.plan.setup.end;
         let end = RunSummary { outcome, quiet_at: at, progress_at: at, end, healed: false };
         let signals = self.checks.signals.take().unwrap_or_default();
-        let details = self.simulation.trace().details().clone();
+        let mut details = self.simulation.trace().details().clone();
+        if self.plan.catalog.is_users && self.simulation.trace().is_recording_all() {
+            details.changes = explanation::explain_panic(self.simulation.as_ref(), seed);
+        }
         self.build_run(seed, (end, Vec::new(), Vec::new()), signals, details)
     }
 

@@ -71,6 +71,9 @@ pub struct Run {
 /// The property under which a panic is reported.
 pub(crate) const PANIC: &str = "panic";
 
+/// Separates the message of a panic from that of a later one, which a destructor has caught.
+pub(crate) const LATER_PANIC: &str = "\nwhile it unwound, a destructor ";
+
 /// Returns whether a result reports a failure of the user's program, such as an exception.
 pub(crate) fn is_program_failure(result: &CheckResult) -> bool {
     let Verdict::Violated(witness) = &result.verdict else { return false };

@@ -23,6 +23,7 @@ use crate::{
     base::digest::hash_text,
     checkers::{self, CheckResult, Verdict},
     engine::{api::program::FAILURE_PREFIX, sim::runner::Catalog},
+    scenario::run::LATER_PANIC,
 };
 use shape::normalize_clauses;
 use std::{fmt, str::FromStr, sync::LazyLock};
@@ -57,8 +58,9 @@ impl Fingerprint {
     }
 
     /// Returns the fingerprint of a panic. It omits the source location, which changes with every
-    /// edit.
+    /// edit. Of several panics it takes the last, as the quarantines of earlier releases do.
     pub fn of_panic(message: &str, catalog: &Catalog) -> Self {
+        let message = message.rsplit_once(LATER_PANIC).map_or(message, |(_first, last)| last);
         let text = match message.starts_with(FAILURE_PREFIX) {
             true => message.lines().next().unwrap_or(message),
             false => message.split_once(":\n").map_or(message, |(_location, text)| text),
@@ -201,6 +203,8 @@ mod tests {
         assert_eq!(here, panic("panicked at src/protocols/a.rs:99:1:\np2 lost t8"));
         assert_ne!(here, panic("panicked at src/protocols/a.rs:10:5:\np1 lost its log"));
         assert_eq!(here.property, PANIC);
+        let first = "panicked at src/b.rs:1:1:\nthe cause";
+        assert_eq!(here, panic(&format!("{first}{LATER_PANIC}panicked at a.rs:1:1:\np1 lost t7")));
     }
 
     #[test]

@@ -179,13 +179,13 @@ fn describe_shared_fact(catalog: &Catalog, fact: Fact) -> String {
         Fact::Holds { key, value, .. } => format!("stored {value} as a sibling in {}", name(key)),
         Fact::Lacks { key } => format!("deleted {}", name(key)),
         Fact::Logged { lsn, key, value } => {
-            format!("logged the write of {value} to {} at position {lsn}", name(key))
+            format!("logged the write of {value} to {} as record {lsn}", name(key))
         }
-        Fact::Synced(lsn) => format!("synced its log up to position {lsn}"),
-        Fact::Applied(lsn) => format!("applied the change at position {lsn}"),
-        Fact::Recovered(lsn) => format!("began serving with its log up to position {lsn}"),
+        Fact::Synced(lsn) => format!("synced its log up to record {lsn}"),
+        Fact::Applied(lsn) => format!("applied record {lsn} of the log"),
+        Fact::Recovered(lsn) => format!("began serving with its log up to record {lsn}"),
         Fact::Refuses(lsn) => {
-            format!("refused to serve: it cannot recover position {lsn} of its log")
+            format!("refused to serve: it cannot recover record {lsn} of its log")
         }
         Fact::Planned { saga, step: index, .. } => {
             format!("planned {} of saga {saga}", step(index))

@@ -78,8 +78,8 @@ pub struct CorruptionError {
 impl fmt::Display for CorruptionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { file, offset, lsn, synced } = self;
-        write!(f, "{file} is damaged at byte {offset}: change {lsn} is unreadable, but ")?;
-        write!(f, "the log was synced up to {synced}")
+        write!(f, "{file} is damaged at byte {offset}: record {} is unreadable, but ", lsn.0)?;
+        write!(f, "the log was synced up to record {}", synced.0)
     }
 }
 

@@ -34,6 +34,8 @@ impl<'a> ProtocolGraph<'a> {
             Vertex::Call(index) if is_cited => self.call_edges(index),
             Vertex::Fact(signal) => self.fact_edges(self.statement(signal), path.edge.kind),
             Vertex::Citation(index) => self.cited_turn_edges(self.witness.citations[index].event),
+            Vertex::Turn(input) if is_cited => self.cited_turn_edges(input),
+            Vertex::InFlight(receipt, _) => self.delays(self.entry(receipt)),
             // Only one of the repetitions of a message is followed.
             Vertex::Message(event) if path.edge.kind != EdgeKind::SameSubject => {
                 self.message_edges(self.entry(event))
@@ -178,20 +180,42 @@ impl<'a> ProtocolGraph<'a> {
         own.flat_map(|input| self.turn_edges(input.event)).collect()
     }
 
-    /// Returns the writes that reached the sources of a read only after these had answered.
+    /// Returns the writes that reached the sources of a read only after these had answered, and the
+    /// messages that carried them.
     fn missed_by(&self, reply: &'a TraceEntry, seen: Option<Subject>) -> Vec<Edge> {
         let input = self.turns.input(reply.event).filter(|it| node_at(self.run, it.peer).is_some());
         let receipts = input.map(|last| self.quorum(last)).unwrap_or_default();
         let answers = receipts.into_iter().map(|it| self.turns.send(it).unwrap_or(it));
 
-        let missed = answers.chain([reply]).filter_map(|answer| {
-            self.turns.statements.iter().find(|write| {
+        let mut edges = Vec::new();
+        for answer in answers.chain([reply]) {
+            let stored = self.turns.statements.iter().find(|write| {
                 (write.is_progress && answer.who == write.node.into() && answer.at <= write.at)
                     && self.concerns(&write.subjects)
                     && seen.is_none_or(|seen| !write.subjects.contains(&seen))
-            })
-        });
-        missed.map(|write| EdgeKind::MissedWrite.to(Vertex::Fact(write.signal))).collect()
+            });
+            edges.extend(stored.map(|write| EdgeKind::MissedWrite.to(Vertex::Fact(write.signal))));
+            // A coordinator's reply rests on the answers of its quorum, and not on its own copy.
+            if input.is_none() || answer.event != reply.event {
+                edges.extend(self.write_in_flight(answer, seen));
+            }
+        }
+        edges
+    }
+
+    /// Returns the first message with a missed write that was on its way to a node when it answered.
+    fn write_in_flight(&self, answer: &TraceEntry, seen: Option<Subject>) -> Option<Edge> {
+        let is_missed = |subject: &Subject| {
+            matches!(subject, Subject::Write { .. })
+                && self.subjects.contains(subject)
+                && Some(*subject) != seen
+        };
+        let receipt = self.turns.between(answer.at, Time::MAX).iter().find(|receipt| {
+            (receipt.who == answer.who && answer.event < receipt.event)
+                && self.turns.send(receipt).is_some_and(|send| send.event < answer.event)
+                && self.turns.subjects(receipt.event).iter().any(is_missed)
+        })?;
+        Some(EdgeKind::MissedWrite.to(Vertex::InFlight(receipt.event, answer.event)))
     }
 
     /// Returns the first concurrent change of a call's key through another node.

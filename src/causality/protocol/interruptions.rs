@@ -61,6 +61,9 @@ impl<'a> ProtocolGraph<'a> {
             match fault.kind {
                 FaultKind::Loss(_) if is_own => edges.push(EdgeKind::SameSubject.to(vertex)),
                 FaultKind::Delay(_) if is_own => edges.push(EdgeKind::SharedState.to(vertex)),
+                FaultKind::Duplicate if is_own && self.has_effect(fault.entry) => {
+                    edges.push(EdgeKind::ProgramOrder.to(vertex));
+                }
                 _ => {}
             }
         }
@@ -70,11 +73,19 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
+    /// Returns whether the handler of a message has stored something, or reported a fact or a decision.
+    pub(crate) fn has_effect(&self, receipt: &TraceEntry) -> bool {
+        !self.turns.steps(receipt.event).is_empty()
+            || !self.run.details().changed_by(receipt.event).is_empty()
+    }
+
     fn involvement(&self) -> Involvement {
         let entries = self.own_entries().filter(|it| !matches!(it.kind, TraceKind::Lose(_)));
         let entries = entries.filter_map(|entry| Some((node_at(self.run, entry.who)?, entry.at)));
         let facts = self.own_statements().map(|statement| (statement.node, statement.at));
         let cited = self.witness.citations.iter().filter_map(|it| Some((it.node?, it.at)));
+        let panicked = self.last_input.map(|input| self.entry(input));
+        let cited = cited.chain(panicked.map(|input| (NodeId(input.who.0), input.at)));
 
         let mut involvement = Involvement::new();
         for (node, at) in entries.chain(facts).chain(cited) {

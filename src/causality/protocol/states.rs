@@ -3,6 +3,7 @@
 //! ```text
 //!   turn ─Message─▶ the turn that sent its message      timer ─MissedWrite─▶ a lost message
 //!        ─ReadFrom─▶ the node's turns that last changed each field
+//!        ─RemovedBy─▶ the last turn that truncated each of its lists
 //!        ─InterruptedBy─▶ a restart that forgot something ─RemovedBy─▶ the turns that it undid
 //! ```
 //!
@@ -138,10 +139,16 @@ impl<'a> ProtocolGraph<'a> {
         }
         edges.extend(self.restart_before(node, input.event));
 
+        if is_cited {
+            edges.extend(self.truncations(node, input.event));
+        }
+
+        // What a handler that has panicked was about to change is unknown.
+        let has_panicked = self.last_input == Some(input.event);
         let own = self.run.details().changed_by(input.event);
         for (field, change) in self.last_changes(node, input.event) {
             let is_recent = self.is_recent(node, change.input, input.event);
-            let kind = match (own.iter().any(|it| it.name == field), is_cited) {
+            let kind = match (has_panicked || own.iter().any(|it| it.affects(field)), is_cited) {
                 (_, false) if !is_recent => continue,
                 (_, true) if !is_recent => EdgeKind::SharedState,
                 (true, true) => EdgeKind::ProgramOrder,
@@ -149,6 +156,20 @@ impl<'a> ProtocolGraph<'a> {
                 (false, false) => EdgeKind::SharedState,
             };
             edges.push(kind.to(Vertex::Turn(change.input)));
+        }
+        edges
+    }
+
+    /// Returns the last truncation of each list of a node. Later appends do not bring back what it lost.
+    fn truncations(&self, node: NodeId, event: EventId) -> Vec<Edge> {
+        let mut lists = Set::new();
+        let mut edges = Vec::new();
+        for change in self.changes_before(node, event) {
+            for field in change.fields.iter().filter(|field| field.is_truncation()) {
+                if lists.insert(&field.field) {
+                    edges.push(EdgeKind::RemovedBy.to(Vertex::Turn(change.input)));
+                }
+            }
         }
         edges
     }
@@ -191,7 +212,7 @@ impl<'a> ProtocolGraph<'a> {
 
         let forgotten = details.changed_by(boot.event);
         for (field, change) in self.last_changes(node, boot.event) {
-            if forgotten.iter().any(|it| it.name == field) {
+            if forgotten.iter().any(|it| it.affects(field)) {
                 edges.push(EdgeKind::RemovedBy.to(Vertex::Turn(change.input)));
             }
         }
@@ -248,8 +269,8 @@ impl<'a> ProtocolGraph<'a> {
         let mut last: Vec<(&str, &StateChange)> = Vec::new();
         for change in self.changes_before(node, event) {
             for field in &change.fields {
-                if last.iter().all(|(known, _)| *known != field.name) {
-                    last.push((&field.name, change));
+                if last.iter().all(|(known, _)| !field.affects(known)) {
+                    last.push((&field.field, change));
                 }
             }
         }

@@ -194,9 +194,9 @@ impl Failover {
         let name = self.catalog.node(node);
         let at = signal.at;
         let writes = pluralize(acked.len() as u64, "acknowledged write", "acknowledged writes");
-        let description = format!("{name} took over at {at} with the log up to LSN {last_lsn}");
+        let description = format!("{name} took over at {at} with the log up to record {last_lsn}");
         if last_lsn < reached {
-            let message = format!("{description}, although it had confirmed LSN {reached}");
+            let message = format!("{description}, although it had confirmed record {reached}");
             self.loss_beyond_lag.get_or_insert_with(|| witness(message, &[*signal]));
         }
         let required = acked.into_iter().filter(|&name| self.must_survive(name, reached));

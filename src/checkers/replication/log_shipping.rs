@@ -142,7 +142,7 @@ impl LogShipping {
         let at = signal.at;
         let Some((logged, origin)) = logged.zip(origin) else {
             let message =
-                format!("{name} applied LSN {lsn} at {at}, but the primary's log lacks it");
+                format!("{name} applied record {lsn} at {at}, but the primary's log lacks it");
             self.out_of_order_apply
                 .get_or_insert_with(|| ("never logged", witness(message, &[*signal])));
             return;
@@ -150,9 +150,11 @@ impl LogShipping {
         if !self.log.is_next(node, lsn) {
             let last = self.log.position(node);
             let message = if lsn == last {
-                format!("{name} applied LSN {lsn} a second time at {at}")
+                format!("{name} applied record {lsn} a second time at {at}")
             } else {
-                format!("{name} applied LSN {lsn} out of order at {at}, directly after LSN {last}")
+                format!(
+                    "{name} applied record {lsn} out of order at {at}, directly after record {last}"
+                )
             };
             self.out_of_order_apply
                 .get_or_insert_with(|| ("out of order", witness(message, &[*signal])));
@@ -161,8 +163,8 @@ impl LogShipping {
         let mut sources = sources.filter(|&source| source != node);
         if !sources.any(|source| self.log.synced(source) >= lsn) {
             let message = format!(
-                "{name} applied LSN {lsn} at {at}, but {}, which logged it at {}, had synced only \
-                 up to LSN {}",
+                "{name} applied record {lsn} at {at}, but {}, which logged it at {}, had synced only \
+                 up to record {}",
                 self.catalog.node(origin),
                 logged.at,
                 self.log.synced(origin)

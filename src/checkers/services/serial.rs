@@ -27,6 +27,7 @@ use crate::{
         Finding, FindingKind, Verdict, check_result, ensure, prelude::*, resolve_citations,
         support::evidence::is_fault_free, witness,
     },
+    engine::observe::trace::finding::PermittingSetting,
 };
 use std::sync::Arc;
 
@@ -196,6 +197,7 @@ impl Checker for Serial {
             names: names.collect(),
             setup: repair
                 .map(|repair| format!("The usual repair: {repair}."))
+                .map(|sentence| PermittingSetting { sentence, symptom: None })
                 .into_iter()
                 .collect(),
             account: explanation.and_then(Explanation::account),

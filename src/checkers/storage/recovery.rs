@@ -288,7 +288,7 @@ impl Recovery {
         if last_lsn > length {
             let name = self.catalog.node(node);
             let message = format!(
-                "{name} recovered up to LSN {last_lsn} at {at}, but the log ended at LSN {length}"
+                "{name} recovered up to record {last_lsn} at {at}, but the log ended at record {length}"
             );
             self.record_violation(PREFIX, || witness(message, &[*signal]));
         }
@@ -338,11 +338,11 @@ impl Recovery {
         let at = signal.at;
         let message = match self.log.change(lsn) {
             Some(((old_key, old), _)) => format!(
-                "{name} logged {value} for key {key} as LSN {lsn} at {at}, but that LSN already \
+                "{name} logged {value} for key {key} as record {lsn} at {at}, but that record already \
                  holds {old} for key {old_key}"
             ),
             None => format!(
-                "{name} logged LSN {lsn} at {at}, leaving a gap: its log ended at LSN {length}"
+                "{name} logged record {lsn} at {at}, leaving a gap: its log ended at record {length}"
             ),
         };
         self.record_violation(PREFIX, || witness(message, &[*signal]));
@@ -366,8 +366,8 @@ impl Recovery {
                 self.refused.of(node).get_or_insert(*signal);
                 if lsn > synced {
                     let message = format!(
-                        "{name} refused to serve at {} because it lacks LSN {lsn}, but it had \
-                         synced only up to LSN {synced}, so it should have truncated the torn \
+                        "{name} refused to serve at {} because it lacks record {lsn}, but it had \
+                         synced only up to record {synced}, so it should have truncated the torn \
                          write",
                         signal.at
                     );
@@ -403,7 +403,8 @@ impl Recovery {
         let last_lsn = current.last_lsn;
         let at = current.signal.at;
         if let Some((description, mut cited)) = state_mismatch(&self.log, &current) {
-            let message = format!("{name} recovered up to LSN {last_lsn} at {at}; {description}");
+            let message =
+                format!("{name} recovered up to record {last_lsn} at {at}; {description}");
             cited.push(current.signal);
             self.record_violation(PREFIX, || witness(message, &cited));
             for (property, observed_at) in [(ACKNOWLEDGED, acked_at as ObservedAt), (READ, read_at)]
@@ -412,7 +413,7 @@ impl Recovery {
                     .filter(|_| current.cause == LossCause::OwnRecovery);
                 if let Some((description, cited)) = unserved {
                     let message = format!(
-                        "{description}; {name} recovered up to LSN {last_lsn} at {at} without it"
+                        "{description}; {name} recovered up to record {last_lsn} at {at} without it"
                     );
                     self.record_violation(property, || witness(message, &cited));
                 }
@@ -446,12 +447,12 @@ impl Recovery {
             _ => format!("the write of {value} to key {key} was acknowledged at {}", observed.at),
         };
         let log_status = match write.logged {
-            Some((lsn, _)) => format!("the write had LSN {lsn}"),
+            Some((lsn, _)) => format!("the write was record {lsn}"),
             None => "the write was never logged".to_owned(),
         };
         let at = recovered.at;
         let message = format!(
-            "{observation}; {node} recovered only up to LSN {last_lsn} at {at}, and {log_status}"
+            "{observation}; {node} recovered only up to record {last_lsn} at {at}, and {log_status}"
         );
         let cited = [observed, recovered].into_iter().chain(write.invoked);
         let cited: Vec<_> = cited.chain(write.logged.map(|(_, logged)| logged)).collect();
@@ -525,7 +526,7 @@ fn recovery_difference(
     if first.last_lsn != second.last_lsn {
         return Some((
             format!(
-                "the log ended first at LSN {}, then at LSN {}",
+                "the log ended first at record {}, then at record {}",
                 first.last_lsn, second.last_lsn
             ),
             Vec::new(),

@@ -38,7 +38,7 @@ use crate::{
         },
     },
     engine::{
-        api::program::FAILURE_PREFIX,
+        api::{engine_error::is_engine_error, program::FAILURE_PREFIX},
         observe::trace::ENGINE_EPOCH,
         sim::{
             progress::{Place, is_hang, with_trap},
@@ -321,9 +321,12 @@ impl ScenarioRunner<'_> {
             Err(Aborted::Panicked(panic, run)) => {
                 let run = with_panic(*run, &panic);
                 let code = self.report_panic(&panic, &run, &mut results.objects);
-                results.reason = match is_hang(&panic) {
-                    true => panic.clone(),
-                    false => format!("{} panicked", culprit(&panic, &plan.protocol)),
+                results.reason = if is_hang(&panic) {
+                    panic.clone()
+                } else if is_engine_error(&panic) {
+                    format!("{} returned an error", plan.protocol)
+                } else {
+                    format!("{} panicked", culprit(&panic, &plan.protocol))
                 };
                 suite.add_failure(PANIC, panic, String::new(), self.reproduce());
                 results.suites.push(suite.build());
@@ -477,7 +480,13 @@ impl ScenarioRunner<'_> {
             hints::last_handler(run).map_or_else(String::new, |handler| format!(" in {handler}"));
         let what = match is_checker_panic(panic) {
             true => "a checker failed\n".to_owned(),
-            false if panic.starts_with(FAILURE_PREFIX) || is_hang(panic) => String::new(),
+            false
+                if panic.starts_with(FAILURE_PREFIX)
+                    || is_hang(panic)
+                    || is_engine_error(panic) =>
+            {
+                String::new()
+            }
             false if panicked_invariant(panic).is_some() => {
                 format!("{} panicked\n", culprit(panic, protocol))
             }

@@ -12,6 +12,7 @@ use crate::{
     cli::prelude::*,
     engine::{
         api::{
+            engine_error::is_engine_error,
             invariants::evaluated_invariant,
             program::{FAILURE_PREFIX, ProgramFailure},
         },
@@ -21,12 +22,14 @@ use crate::{
         },
     },
     report::panic::with_panic,
+    scenario::run::LATER_PANIC,
     search::{
         shrink::CapturedRun,
         verdict::{IN_INVARIANT, is_checker_panic, is_internal_panic, panicked_invariant},
     },
 };
 use std::{
+    any::Any,
     cell::{Cell, RefCell},
     panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind},
     sync::{Arc, Once, OnceLock},
@@ -34,13 +37,27 @@ use std::{
 
 std::thread_local! {
     static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
-    static LAST_PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
+    /// The panics since the outermost `catch_panic` began, the latest last.
+    static PANICS: RefCell<Vec<Panic>> = const { RefCell::new(Vec::new()) };
+}
+
+/// The number of panics that are kept. Code that catches its own can have any number.
+const PANICS_MAX: usize = 64;
+
+struct Panic {
+    /// `None` unless the payload is a text.
+    payload: Option<String>,
+    /// With the location.
+    message: String,
 }
 
 /// Calls `function`, and returns a panic's message and location as the error.
 pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> {
     install_hook();
     let outer = IS_CATCHING.replace(true);
+    if !outer {
+        PANICS.with_borrow_mut(Vec::clear);
+    }
     let result = catch_unwind(AssertUnwindSafe(function));
     IS_CATCHING.set(outer);
     result.map_err(|payload| match payload.downcast::<ProgramFailure>() {
@@ -48,9 +65,42 @@ pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> 
         Err(payload) if payload.is::<RunCancelled>() => CANCELLED_MESSAGE.to_owned(),
         Err(payload) => match payload.downcast::<Trapped>() {
             Ok(trapped) => trapped.0,
-            Err(_) => LAST_PANIC.take().unwrap_or_default(),
+            Err(payload) => message_of(payload.as_ref()),
         },
     })
+}
+
+/// Returns the message of the panic with this payload. A destructor may have caught a later one of its
+/// own, which then follows the message.
+fn message_of(payload: &dyn Any) -> String {
+    let text = text_of(payload);
+    let panics = PANICS.take();
+    if let Some(error) = text.filter(|text| is_engine_error(text)) {
+        return error.to_owned();
+    }
+    let Some(last) = panics.last() else { return String::new() };
+    match panics.iter().rfind(|panic| panic.payload.as_deref() == text) {
+        Some(first) if !std::ptr::eq(first, last) => {
+            format!("{}{LATER_PANIC}{}", first.message, last.message)
+        }
+        _ => last.message.clone(),
+    }
+}
+
+fn text_of(payload: &dyn Any) -> Option<&str> {
+    let owned = payload.downcast_ref::<String>().map(String::as_str);
+    owned.or_else(|| payload.downcast_ref::<&str>().copied())
+}
+
+fn remember(info: &PanicHookInfo<'_>) {
+    let panic =
+        Panic { payload: text_of(info.payload()).map(str::to_owned), message: describe(info) };
+    PANICS.with_borrow_mut(|panics| {
+        if panics.len() == PANICS_MAX {
+            panics.remove(0);
+        }
+        panics.push(panic);
+    });
 }
 
 /// Catches the panics of a search that counts them as findings, and keeps the first that is a bug in
@@ -86,7 +136,7 @@ pub(crate) fn displayed(CapturedRun { run, panic }: CapturedRun) -> Run {
 
 /// Describes a panic in a run of `protocol`, naming the component, and returns the exit code.
 pub(crate) fn blame(panic: &str, protocol: &str) -> (String, Code) {
-    if panic.starts_with(FAILURE_PREFIX) {
+    if panic.starts_with(FAILURE_PREFIX) || is_engine_error(panic) {
         return (panic.to_owned(), Code::NotAsExpected);
     }
     let code = if is_internal_panic(panic) { Code::OurBug } else { Code::NotAsExpected };
@@ -117,7 +167,7 @@ fn install_hook() {
         let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             if IS_CATCHING.get() {
-                LAST_PANIC.set(Some(describe(info)));
+                remember(info);
             } else {
                 previous_hook(info);
             }
@@ -140,6 +190,24 @@ mod tests {
         assert!(catch(&mut || panic!("the first")).is_err());
         assert!(catch(&mut || panic!("the second")).is_err());
         assert!(watch.0.get().unwrap().ends_with("the first"));
+    }
+
+    #[test]
+    fn a_panic_that_was_caught_does_not_replace_the_one_that_unwinds() {
+        struct Cleanup;
+        impl Drop for Cleanup {
+            fn drop(&mut self) {
+                _ = catch_unwind(|| panic!("afterwards"));
+            }
+        }
+        let failed: Result<(), String> = catch_panic(|| {
+            _ = catch_unwind(|| panic!("before"));
+            let _cleanup = Cleanup;
+            panic!("the cause");
+        });
+        let message = failed.expect_err("the function panics");
+        let (first, later) = message.split_once(LATER_PANIC).expect("the later panic is named");
+        assert!(first.ends_with("the cause") && later.ends_with("afterwards"), "{message}");
     }
 
     #[test]

@@ -44,6 +44,10 @@ pub struct Declarations {
     pub(crate) describe: Option<Describer>,
     /// Names the protocol's writes to files, for stories.
     pub(crate) name_write: Option<crate::engine::storage::outcome::WriteNamer>,
+    /// Shortens the protocol's messages, records and timers, for stories.
+    pub(crate) caption: Option<Captioner>,
+    /// The kind of wrong read that each exception to the guarantees permits, by its `settings`.
+    pub(crate) symptoms: &'static [(&'static str, Symptom)],
     /// The names of saga steps in those events, by index.
     pub(crate) saga_steps: Vec<String>,
     /// Steps that follow those of `Protocol::Step`. Those at the end that guard no property only mark
@@ -64,6 +68,21 @@ pub struct Declarations {
     /// The nodes that must store each register, if the protocol replicates registers.
     pub(crate) placement: Option<Placement>,
     pub(crate) heartbeat: Option<Heartbeat>,
+}
+
+/// Takes a message, record or timer and the names of the saga steps. Returns `None` if the text of the
+/// trace will do. Unlike that text, a caption need not tell all payloads apart.
+pub(crate) type Captioner = fn(&dyn std::any::Any, &[String]) -> Option<String>;
+
+/// A kind of wrong read that a story can show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Symptom {
+    /// It reached no node that had an acknowledged write.
+    MissedWrite,
+    /// A node had ignored an acknowledged write in favour of an earlier one.
+    DiscardedWrite,
+    /// It missed an unfinished write that an earlier read had seen.
+    ReadInversion,
 }
 
 /// The timing of a failure detector whose false suspicions need not violate any property.

@@ -11,8 +11,8 @@
 //! the violation in advance, so it keeps no history. Of several nodes that would each do for the
 //! violation, all but one are first replaced by their initial states.
 //!
-//! The memory of an invariant cannot be wound back in this way. There, the last change that altered
-//! the memory is cited.
+//! An invariant with a memory is tried with a copy of the memory as it was at the violation. The last
+//! change that altered the memory is cited too.
 
 use super::visibility::{NodeVisibility, VisibleNode};
 use crate::{
@@ -32,7 +32,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// The cluster that violated an invariant.
 #[derive(Clone)]
 pub(super) struct Counterexample<P: Protocol> {
-    invariant: usize,
+    index: usize,
+    /// With its memory as the failed check has left it.
+    invariant: Invariant<P>,
     nodes: Vec<VisibleNode<P>>,
     clocks: Vec<Time>,
     history: Vec<ClientOperation>,
@@ -41,7 +43,7 @@ pub(super) struct Counterexample<P: Protocol> {
 
 impl<P: Protocol> Counterexample<P> {
     pub(super) fn of(
-        invariant: usize,
+        (index, invariant): (usize, &Invariant<P>),
         omitted: NodeSet,
         nodes: &[NodeVisibility<P>],
         history: &[ClientOperation],
@@ -49,7 +51,14 @@ impl<P: Protocol> Counterexample<P> {
     ) -> Self {
         let clocks = (0..nodes.len() as u16).map(|node| run.clock(NodeId(node))).collect();
         let nodes = nodes.iter().map(|node| node.visible.clone()).collect();
-        Self { invariant, nodes, clocks, history: history.to_vec(), omitted }
+        Self {
+            index,
+            invariant: invariant.clone(),
+            nodes,
+            clocks,
+            history: history.to_vec(),
+            omitted,
+        }
     }
 }
 
@@ -72,32 +81,35 @@ impl<P: Protocol> OriginSearch<P> {
     }
 
     pub(super) fn invariant(&self) -> usize {
-        self.counterexample.invariant
+        self.counterexample.index
     }
 
     pub(super) fn start(
         &mut self,
-        invariant: &mut Invariant<P>,
+        invariant: &Invariant<P>,
         config: &P::Config,
         nodes: &[NodeVisibility<P>],
         run: &Surroundings<'_>,
     ) {
         if invariant.info.has_memory {
             self.memory_digest = invariant.condition.memory_digest();
-            return;
+            // A check that has overwritten what it compared with does not fail a second time.
+            if self.check_with(None, config, nodes, run).is_ok() {
+                return;
+            }
         }
         let ids = (0..nodes.len() as u16).map(NodeId);
         if invariant.info.kind == InvariantKind::Always {
-            let message = self.check_with(None, invariant, config, nodes, run);
+            let message = self.check_with(None, config, nodes, run);
             for node in ids.clone().rev() {
-                if self.check_with(Some(node), invariant, config, nodes, run) == message {
+                if self.check_with(Some(node), config, nodes, run) == message {
                     let index = usize::from(node.0);
                     self.counterexample.nodes[index] = nodes[index].visible.clone();
                 }
             }
         }
         for node in ids {
-            let holds = self.check_with(Some(node), invariant, config, nodes, run).is_ok();
+            let holds = self.check_with(Some(node), config, nodes, run).is_ok();
             self.holds.push(holds);
         }
     }
@@ -106,7 +118,7 @@ impl<P: Protocol> OriginSearch<P> {
     pub(super) fn on_change(
         &mut self,
         change: Change,
-        invariant: &mut Invariant<P>,
+        invariant: &Invariant<P>,
         config: &P::Config,
         nodes: &[NodeVisibility<P>],
         run: &Surroundings<'_>,
@@ -116,10 +128,12 @@ impl<P: Protocol> OriginSearch<P> {
             if std::mem::replace(&mut self.memory_digest, digest) != digest {
                 self.memory_changes = [self.memory_changes[1], Some(change)];
             }
+        }
+        if self.holds.is_empty() {
             return;
         }
         let index = usize::from(change.node.0);
-        let holds = self.check_with(Some(change.node), invariant, config, nodes, run).is_ok();
+        let holds = self.check_with(Some(change.node), config, nodes, run).is_ok();
         if std::mem::replace(&mut self.holds[index], holds) && !holds {
             self.origins[index] = Some(change);
         }
@@ -130,12 +144,11 @@ impl<P: Protocol> OriginSearch<P> {
     fn check_with(
         &self,
         replaced: Option<NodeId>,
-        invariant: &mut Invariant<P>,
         config: &P::Config,
         nodes: &[NodeVisibility<P>],
         run: &Surroundings<'_>,
     ) -> Result<(), String> {
-        let Counterexample { nodes: violating, clocks, history, omitted, .. } =
+        let Counterexample { invariant, nodes: violating, clocks, history, omitted, .. } =
             &self.counterexample;
         let cluster = Cluster {
             config,
@@ -149,7 +162,7 @@ impl<P: Protocol> OriginSearch<P> {
             omitted: *omitted,
             has_read_states: false.into(),
         };
-        let check = AssertUnwindSafe(|| invariant.check(&cluster));
+        let check = AssertUnwindSafe(|| invariant.clone().check(&cluster));
         catch_unwind(check).unwrap_or(Ok(()))
     }
 

@@ -103,7 +103,7 @@ impl<P: Protocol> TimedChecks<P> {
             }
         }
         for search in &mut self.searches {
-            search.start(&mut self.current[search.invariant()], config, nodes, run);
+            search.start(&self.current[search.invariant()], config, nodes, run);
         }
     }
 
@@ -145,7 +145,7 @@ impl<P: Protocol> TimedChecks<P> {
             self.check(index, Some(change), config, nodes, run);
             let search = self.searches.iter_mut().find(|it| it.invariant() == index);
             if let Some(search) = search.filter(|_| change.client_step.is_none()) {
-                search.on_change(change, &mut self.current[index], config, nodes, run);
+                search.on_change(change, &self.current[index], config, nodes, run);
             }
         }
     }
@@ -177,7 +177,7 @@ impl<P: Protocol> TimedChecks<P> {
                 if self.statuses[index].failure.is_some() {
                     let omitted = run.left_faulty;
                     self.counterexamples.push(Counterexample::of(
-                        index,
+                        (index, &self.current[index]),
                         omitted,
                         nodes,
                         &self.history,
@@ -244,7 +244,7 @@ impl<P: Protocol> TimedChecks<P> {
         }
         if kind == InvariantKind::Always {
             self.counterexamples.push(Counterexample::of(
-                index,
+                (index, &self.current[index]),
                 omitted,
                 nodes,
                 &self.history,

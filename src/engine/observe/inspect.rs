@@ -235,7 +235,7 @@ impl Core {
         readable(&marked(value), &self.catalog.nodes)
     }
 
-    pub(super) fn format_state(&self, state: &dyn Debug) -> Vec<(String, String)> {
+    fn format_state(&self, state: &dyn Debug) -> Vec<(String, String)> {
         if self.catalog.is_all_users_text {
             return debug_fields(&format!("{state:?}"));
         }
@@ -333,7 +333,7 @@ fn debug_fields(text: &str) -> Vec<(String, String)> {
 }
 
 /// Splits at the commas outside brackets and string literals.
-fn split_top_level(text: &str) -> Vec<&str> {
+pub(super) fn split_top_level(text: &str) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut from = 0;
     let mut depth = 0_u32;

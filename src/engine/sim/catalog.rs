@@ -9,7 +9,7 @@ use crate::{
     base::{draws::name_hash, labels::Labels, order::Order as _, symbol::intern_list},
     engine::{
         api::{
-            declarations::{Attachment, Declarations, Describer, Heartbeat},
+            declarations::{Attachment, Captioner, Declarations, Describer, Heartbeat, Symptom},
             protocol::{NodeSpec, Step, StepInfo},
         },
         events::{
@@ -74,6 +74,8 @@ pub struct Catalog {
     pub(crate) terms: &'static str,
     describe: Option<Describer>,
     pub(crate) name_write: Option<WriteNamer>,
+    pub(crate) caption: Option<Captioner>,
+    pub(crate) symptoms: &'static [(&'static str, Symptom)],
     /// A bit for each step that the run omits. Only the catalog of a `Run` has any.
     omitted: u64,
     /// The number of trailing steps that only mark a place for faults.
@@ -112,6 +114,8 @@ impl Catalog {
             terms: "",
             describe: None,
             name_write: None,
+            caption: None,
+            symptoms: &[],
             omitted: 0,
             marker_steps: 0,
             message_hashes: Vec::new(),
@@ -193,6 +197,8 @@ impl Catalog {
             terms: declared.terms,
             describe: declared.describe,
             name_write: declared.name_write,
+            caption: declared.caption,
+            symptoms: declared.symptoms,
             omitted: 0,
             marker_steps: declared
                 .steps

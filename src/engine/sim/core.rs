@@ -387,6 +387,14 @@ impl Core {
         let own = || EntryDetails::Payload(self.payloads.fields(payload, &positions));
         let details = shared.unwrap_or_else(own);
         self.observer.trace_mut().add_details(details);
+
+        if let Some(caption) = self.catalog.caption
+            && let Some(text) = caption(self.payloads.as_any(payload), &self.catalog.saga_steps)
+        {
+            let trace = self.observer.trace_mut();
+            let event = trace.latest();
+            trace.details_mut().captions.push((event, text));
+        }
     }
 
     /// Adds the details of the event that was just traced. Calls `details` only in a recorded run.

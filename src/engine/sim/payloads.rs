@@ -27,7 +27,7 @@ use crate::{
     },
 };
 use serde::Serialize;
-use std::fmt::Debug;
+use std::{any::Any, fmt::Debug};
 
 /// A handle to a stored message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -58,6 +58,7 @@ pub(crate) type SlotCounts = [usize; 3];
 /// Type-erased access to a protocol's payloads.
 pub(crate) trait Payloads {
     fn as_debug(&self, payload: Payload) -> &dyn Debug;
+    fn as_any(&self, payload: Payload) -> &dyn Any;
     fn fields(&self, payload: Payload, positions: &[PositionNames]) -> PayloadFields;
     fn digest_after(&self, before: StableHasher, payload: Payload) -> Digest;
     fn discard(&mut self, payload: Payload);
@@ -190,6 +191,14 @@ impl<P: Protocol> PayloadStore<P> {
 }
 
 impl<P: Protocol> Payloads for PayloadStore<P> {
+    fn as_any(&self, payload: Payload) -> &dyn Any {
+        match payload {
+            Payload::Message(slot) => self.messages.get(slot.0),
+            Payload::Record(slot) => self.records.get(slot.0),
+            Payload::Timer(slot) => self.timers.get(slot.0),
+        }
+    }
+
     fn as_debug(&self, payload: Payload) -> &dyn Debug {
         match payload {
             Payload::Message(slot) => self.messages.get(slot.0),

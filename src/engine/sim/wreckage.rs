@@ -48,8 +48,10 @@ impl<P: Protocol> World<P> {
 
     #[cold]
     fn clear(&mut self, Wreckage { node, session }: Wreckage) {
+        self.core.observer.trace_mut().details_mut().has_wrecked_node = true;
         if let Some(Session { disk, reads, .. }) = session {
             *self.core.storage(node).disk_mut() = disk;
+            self.core.record_reads(node, reads.as_deref().unwrap_or_default());
             self.core.observer.trace_mut().details_mut().last_reads = reads.unwrap_or_default();
         }
         // The built-in protocols have no destructor that panics, and some must free a process.

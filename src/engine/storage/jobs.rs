@@ -121,6 +121,7 @@ impl Core {
         self.observer.counters_mut().disk.sectors_read += u64::from(sectors);
         self.observer.counters_mut().disk.seeks += u64::from(seeks);
         self.trace_file_event(node, TraceKind::Read, u16::MAX, || name.to_string());
+        self.record_reads(node, &[(name, 0..0)]);
         let bytes = first * SECTOR_BYTES as u32..(first + sectors) * SECTOR_BYTES as u32;
         for rule in self.storage(node).disk_mut().expose_bit_flips(file, bytes) {
             self.storage(node).calls.damaged_by = Some(rule);

@@ -18,7 +18,25 @@ use std::ops::Range;
 const NAMED_MAX: usize = 3;
 
 /// Names a write in a protocol's own terms, from its file, offset and bytes: `page 3`.
-pub(crate) type WriteNamer = fn(FileName, u32, &[u8]) -> Option<String>;
+pub(crate) type WriteNamer = fn(FileName, u32, &[u8]) -> Option<WriteName>;
+
+/// What a write is in a protocol's own terms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteName {
+    /// `the checkpoint`
+    Single(&'static str),
+    /// `record 7`, or with others `records 7 to 9`
+    Numbered { noun: &'static str, plural: &'static str, number: u32 },
+}
+
+impl std::fmt::Display for WriteName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Single(name) => f.write_str(name),
+            Self::Numbered { noun, number, .. } => write!(f, "{noun} {number}"),
+        }
+    }
+}
 
 /// A set of offsets, as sorted ranges that do not touch each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,7 +85,7 @@ impl ByteRanges {
 /// A change to a node's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FileChange {
-    Write { file: FileName, range: Range<u32>, name: Option<String> },
+    Write { file: FileName, range: Range<u32>, name: Option<WriteName> },
     Length { file: FileName, from: u32, to: u32 },
     Create(FileName),
     Rename(FileName, FileName),
@@ -166,11 +184,10 @@ impl FileCrash {
                     Fate::Torn { kept: ranges, has_grown },
                     FileChange::Write { file, range, name },
                 ) => {
-                    let name = name.as_ref().map(|name| format!("a part of {name}"));
                     let part = |range: &Range<u32>| FileChange::Write {
                         file: *file,
                         range: range.clone(),
-                        name: name.clone(),
+                        name: *name,
                     };
                     kept.extend(ranges.iter().map(|range| (true, part(range))));
                     lost.extend(ranges.gaps(range).iter().map(|range| (true, part(range))));
@@ -203,23 +220,31 @@ fn list(mut changes: Vec<(bool, FileChange)>) -> String {
         }
         _ => (0, None),
     });
-    let mut joined: Vec<FileChange> = Vec::new();
-    for (_, change) in changes {
+    let mut joined: Vec<(bool, FileChange)> = Vec::new();
+    for (is_part, change) in changes {
         if let FileChange::Write { file, range, name: None } = &change
-            && let Some(FileChange::Write { file: last_file, range: last, name: None }) =
+            && let Some((_, FileChange::Write { file: last_file, range: last, name: None })) =
                 joined.last_mut()
             && last_file == file
             && (last.start..=last.end).contains(&range.start)
         {
             last.end = last.end.max(range.end);
         } else {
-            joined.push(change);
+            joined.push((is_part, change));
         }
     }
 
     let count = joined.len();
     let named = if count <= NAMED_MAX + 1 { count } else { NAMED_MAX };
-    let mut nouns: Vec<String> = joined[..named].iter().map(FileChange::noun).collect();
+    let mut nouns = Vec::new();
+    for (is_part, change) in &joined[..named] {
+        let is_named_part = *is_part && matches!(change, FileChange::Write { name: Some(_), .. });
+        nouns.push(if is_named_part {
+            format!("a part of {}", change.noun())
+        } else {
+            change.noun()
+        });
+    }
     if named < count {
         nouns.push(format!("{} more", count - named));
     }

@@ -8,9 +8,24 @@
 
 use super::settings::{Config, Order, QuorumKind, ReadRepair};
 use crate::{
-    engine::api::guarantees::{CLIENT_RETRIES, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
+    engine::api::{
+        declarations::Symptom,
+        guarantees::{CLIENT_RETRIES, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
+    },
     protocols::prelude::*,
 };
+
+const NO_OVERLAP: &str = "r + w <= n or w <= n / 2";
+const SLOPPY: &str = "quorum: Sloppy";
+const NO_WRITE_BACK: &str = "read_repair: any but On";
+const NO_VERSION_QUERY: &str = "order: any but Query";
+
+pub(super) const SYMPTOMS: &[(&str, Symptom)] = &[
+    (NO_OVERLAP, Symptom::MissedWrite),
+    (SLOPPY, Symptom::MissedWrite),
+    (NO_WRITE_BACK, Symptom::ReadInversion),
+    (NO_VERSION_QUERY, Symptom::DiscardedWrite),
+];
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
     properties: &["linearizable", "replicas_keep", "progress"],
@@ -46,7 +61,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| !config.are_quorums_large_enough(),
             Exception {
                 breaks: &["linearizable"],
-                settings: "r + w <= n or w <= n / 2",
+                settings: NO_OVERLAP,
                 faults: &[],
                 why: "The quorums need not overlap, so a request can miss the last write.",
                 shown: ViolationEvidence::By(&["quorum/partial_quorums_are_stale@1"]),
@@ -56,7 +71,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.quorum == QuorumKind::Sloppy,
             Exception {
                 breaks: &["linearizable"],
-                settings: "quorum: Sloppy",
+                settings: SLOPPY,
                 faults: &[],
                 why: "A write that is stored on fallbacks can be missed by a read of the home \
                       replicas.",
@@ -67,7 +82,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.read_repair() != ReadRepair::On,
             Exception {
                 breaks: &["linearizable"],
-                settings: "read_repair: any but On",
+                settings: NO_WRITE_BACK,
                 faults: &[],
                 why: "Unless a read writes its result back first, a later read can return an older \
                       value.",
@@ -78,7 +93,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.order() != Order::Query,
             Exception {
                 breaks: &["linearizable"],
-                settings: "order: any but Query",
+                settings: NO_VERSION_QUERY,
                 faults: &[],
                 why: "Unless a write first queries the latest version, it can be ordered before an \
                       earlier write.",

@@ -373,18 +373,31 @@ impl StepEffect {
     }
 }
 
+impl StepOutcome {
+    const fn verb(self) -> &'static str {
+        match self {
+            Self::Done => "did",
+            Self::Refused => "refused",
+            Self::Undone => "undid",
+            Self::Tombstone => "barred",
+        }
+    }
+}
+
+impl Row {
+    /// Returns what the service has done with a step, as a verb, if the row records that.
+    pub(super) const fn outcome(&self) -> Option<(&'static str, StepId)> {
+        match self {
+            Self::Effects(StepEffect { at, fate, .. }) => Some((fate.verb(), *at)),
+            Self::Ledger(_) => None,
+        }
+    }
+}
+
 impl FormatCompact for &Row {
     fn fmt_compact(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Row::Effects(StepEffect { at: step_id, fate, .. }) => {
-                let did = match fate {
-                    StepOutcome::Done => "did",
-                    StepOutcome::Refused => "refused",
-                    StepOutcome::Undone => "undid",
-                    StepOutcome::Tombstone => "barred",
-                };
-                write!(f, "{did} {step_id:?}")
-            }
+            Row::Effects(StepEffect { at, fate, .. }) => write!(f, "{} {at:?}", fate.verb()),
             Row::Ledger(LedgerEntry { account, by: 0, .. }) => {
                 write!(f, "{} is unlocked", shop_balance(*account))
             }

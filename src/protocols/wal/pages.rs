@@ -17,6 +17,7 @@ use crate::{
     base::{debug_text::debug_text, ids::Lsn},
     blocks::journal::Verify,
     engine::storage::disk::SECTOR_BYTES,
+    engine::storage::outcome::WriteName,
     protocols::prelude::*,
 };
 use serde::{Deserialize, Serialize};
@@ -211,10 +212,13 @@ impl ByteReader<'_> {
 }
 
 /// Names a write for a story: a frame of the log, a page, or a checkpoint.
-pub(super) fn name_write(file: super::FileName, offset: u32, bytes: &[u8]) -> Option<String> {
+pub(super) fn name_write(file: super::FileName, offset: u32, bytes: &[u8]) -> Option<WriteName> {
     match file {
-        super::PAGE_FILE => Some(format!("page {}", offset as usize / SECTOR_BYTES)),
-        super::CHECKPOINT_TMP_FILE => Some("the checkpoint".to_owned()),
+        super::PAGE_FILE => {
+            let number = offset / SECTOR_BYTES as u32;
+            Some(WriteName::Numbered { noun: "page", plural: "pages", number })
+        }
+        super::CHECKPOINT_TMP_FILE => Some(WriteName::Single("the checkpoint")),
         _ => crate::blocks::journal::name_frame(bytes),
     }
 }

@@ -110,7 +110,8 @@ impl Wal {
             let found = self.pages.get(&page_number).map_or(Lsn(0), |page| page.lsn);
             if found < written && checks != Verify::Nothing {
                 let reason = format!(
-                    "page {page_number} is at LSN {found}, but was checkpointed at {written}"
+                    "page {page_number} is at record {}, but was checkpointed at record {}",
+                    found.0, written.0
                 );
                 return Err(RecoveryError { lsn: written, reason });
             }
@@ -128,12 +129,18 @@ impl Wal {
         let last = log.last;
         let redo = checkpoint.redo_lsn;
         if base > redo {
-            let reason = format!("the log starts after {base}, but redo must start after {redo}");
+            let reason = format!(
+                "the log starts after record {}, but redo must start after record {}",
+                base.0, redo.0
+            );
             return Err(RecoveryError { lsn: redo.next(), reason });
         }
         let latest = self.pages.values().map(|page| page.lsn).fold(redo, Lsn::max);
         if last < latest {
-            let reason = format!("the log ends at {last}, but a page has a change from {latest}");
+            let reason = format!(
+                "the log ends at record {}, but a page has the change of record {}",
+                last.0, latest.0
+            );
             return Err(RecoveryError { lsn: last.next(), reason });
         }
         Ok(())

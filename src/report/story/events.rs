@@ -139,6 +139,9 @@ pub(super) fn payload_text(run: &Run, entry: &TraceEntry) -> String {
     if node_at(run, to).is_none() {
         return "the response".to_owned();
     }
+    if let Some(caption) = run.details().caption(entry.event) {
+        return caption.to_owned();
+    }
     match run.catalog.messages.names().get(usize::from(entry.label)) {
         Some(name) if run.catalog.is_system() || entry.text.is_empty() => name.clone(),
         _ => match &wrap_clipped(&entry.text, PAYLOAD_CHARS_MAX)[..] {

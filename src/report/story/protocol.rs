@@ -15,17 +15,18 @@ use super::{
 use crate::{
     base::ids::OpId,
     causality::{
-        faults::node_at,
+        faults::{FaultKind, node_at},
         graph::{EdgeKind, Path, Slice, Vertex},
         protocol::{
             ProtocolGraph,
+            responses::Responses,
             subjects::{Subject, changed_key},
             turns::Statement,
         },
     },
     checkers::Citation,
     engine::events::facts::{Decision, Fact},
-    report::prelude::*,
+    report::{prelude::*, text::format_duration},
     scenario::findings::describe,
 };
 use std::collections::BTreeMap;
@@ -39,6 +40,7 @@ pub(super) struct ProtocolSlice<'a> {
     outputs: BTreeMap<EventId, Vec<&'a TraceEntry>>,
     /// The types of the messages that nodes send to each other.
     remote_types: Set<u16>,
+    pub(super) responses: Responses,
 }
 
 impl<'a> ProtocolSlice<'a> {
@@ -58,7 +60,8 @@ impl<'a> ProtocolSlice<'a> {
         }
         let sends = graph.run.entries.iter().filter(|entry| entry.kind == TraceKind::Send);
         let remote_types = sends.map(|send| send.label).collect();
-        Self { graph, slice, wording, property, outputs, remote_types }
+        let responses = Responses::of(graph.run, &graph.turns);
+        Self { graph, slice, wording, property, outputs, remote_types, responses }
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate> {
@@ -76,7 +79,16 @@ impl<'a> ProtocolSlice<'a> {
                 if fault.is_crash() && graph.is_on_subject(fault.entry.cause) {
                     candidate.step.inputs = self.input_marks(fault.entry.event);
                 }
-                return Some(candidate);
+                if fault.kind == FaultKind::Duplicate && graph.has_effect(fault.entry) {
+                    let receiver = run.catalog.endpoint(fault.entry.who);
+                    candidate.step.text += &format!(", and {receiver} acted on the copy");
+                }
+                let is_of_message = !candidate.step.is_lasting_fault();
+                return Some(if is_of_message {
+                    self.with_request(candidate, fault.entry)
+                } else {
+                    candidate
+                });
             }
             Vertex::Drift(node, drift) => {
                 let pace = if drift.as_parts() < 0 { "slow" } else { "fast" };
@@ -86,17 +98,19 @@ impl<'a> ProtocolSlice<'a> {
                     .in_form(Form::Act)
             }
             Vertex::Call(index) => told(self.wording.call_step(&run.history[index])),
-            Vertex::Message(event) => self.message(path, graph.entry(event))?,
+            Vertex::Message(event) => {
+                self.with_request(self.message(path, graph.entry(event))?, graph.entry(event))
+            }
+            Vertex::InFlight(receipt, act) => {
+                told(self.in_flight_step(graph.entry(receipt), graph.entry(act))).in_form(Form::Act)
+            }
             Vertex::Fact(signal) => self.fact(path, graph.statement(signal)),
             Vertex::Forgotten(signal) => told(self.forgotten_step(graph.statement(signal))?),
             Vertex::Unsynced(signal) => told(self.unsynced_step(graph.statement(signal))?),
             Vertex::Citation(index) => told(self.cited_step(&graph.witness.citations[index])),
             Vertex::Record(event) => told(self.record_step(graph.entry(event))).in_form(Form::Act),
             Vertex::Timer(event) => self.timer(path, graph.entry(event))?,
-            Vertex::Turn(event) => {
-                let step = self.turn_step(graph.entry(event), path.edge.kind == EdgeKind::Cited)?;
-                told(step).alone_if(!run.details().changed_by(event).is_empty())
-            }
+            Vertex::Turn(event) => self.turn(path, graph.entry(event))?,
             Vertex::Omitted(event) => {
                 let request = match *graph.turns.subjects(event) {
                     [Subject::Request(number), ..] => u32::try_from(number).ok().map(OpId),
@@ -239,6 +253,9 @@ impl<'a> ProtocolSlice<'a> {
         let arrival = format!("{receiver} received {}", self.content(receipt));
         let sent_at = send.at.as_seconds_text(3);
         let unusual = if graph.is_repeated(receipt) {
+            if self.has_fault_of(receipt) {
+                return None;
+            }
             Some(format!("{arrival} from {sender} again"))
         } else {
             (graph.turns.is_late(receipt))
@@ -273,6 +290,26 @@ impl<'a> ProtocolSlice<'a> {
         Some(Candidate::on(path, step).in_form(form).implied_if(is_implied))
     }
 
+    /// Returns whether the slice has the fault that duplicated a message.
+    fn has_fault_of(&self, receipt: &TraceEntry) -> bool {
+        let mut faults = self.graph.faults.of_messages(receipt.at..=receipt.at);
+        faults.any(|(vertex, it)| it.entry.event == receipt.event && self.slice.contains(vertex))
+    }
+
+    fn in_flight_step(&self, receipt: &TraceEntry, act: &TraceEntry) -> Step {
+        let run = self.graph.run;
+        let turns = &self.graph.turns;
+        let sender = run.catalog.endpoint(receipt.peer);
+        let mut predicate = format!("had not yet received {} from {sender}", self.content(receipt));
+        if let Some(send) = turns.send(receipt).filter(|_| turns.is_late(receipt)) {
+            let latency = format_duration(receipt.at.saturating_since(send.at));
+            predicate += &format!(", which took {latency}");
+        }
+        let input = turns.input(act.cause).filter(|it| it.at == act.at).unwrap_or(act);
+        let step = Step::of_node(run, NodeId(receipt.who.0), act.at, &predicate);
+        step.in_event(input.event).of_kind(StepKind::Missing)
+    }
+
     /// Returns `None` for a timer that has the name of the message that it sends.
     fn timer(&self, path: &Path, timer: &TraceEntry) -> Option<Candidate> {
         let run = self.graph.run;
@@ -294,7 +331,7 @@ impl<'a> ProtocolSlice<'a> {
     fn unsynced_step(&self, write: &Statement<'_>) -> Option<Step> {
         let Fact::Logged { lsn, .. } = write.fact else { return None };
         let (_, crash) = self.graph.crash_after(write)?;
-        let predicate = format!("had not yet synced position {lsn} of its log");
+        let predicate = format!("had not yet synced record {lsn} of its log");
         let step = Step::of_node(self.graph.run, write.node, crash.entry.at, &predicate);
         Some(step.in_event(crash.entry.event).of_kind(StepKind::Missing))
     }

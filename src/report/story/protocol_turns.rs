@@ -3,61 +3,140 @@
 //! ```text
 //!   n2 received Prepare(ballot 21) from n1: promised 13 → 21; wrote Promised(ballot 21) without a sync
 //!   n2 restarted without its unsynced record Promised(ballot 21): promised 21 → 13
+//!   n3 received Version(2) from n2, and panicked
 //! ```
 
-use super::{and_list, events::payload_text, protocol::ProtocolSlice, step::Shape};
-use crate::{
-    causality::{faults::node_at, graph::Vertex},
-    checkers::support::wording::round_times,
-    engine::observe::changes::FieldChange,
-    report::{event_format::describe_lost_records, prelude::*},
+use super::{
+    and_list, events::payload_text, protocol::ProtocolSlice, responses::Request,
+    selection::Candidate, step::Shape,
 };
+use crate::{
+    base::order::Order as _,
+    causality::{
+        faults::node_at,
+        graph::{EdgeKind, Path, Vertex},
+    },
+    checkers::support::wording::round_times,
+    engine::{
+        api::engine_error::is_engine_error, observe::differences::FieldChange,
+        sim::progress::is_hang,
+    },
+    report::{event_format::describe_lost_records, prelude::*, text::sanitize},
+};
+use std::cmp::Reverse;
 
-/// The number of changed fields that a step lists.
+/// The numbers of changed fields, of synced records and of reads that a step lists.
 const FIELDS_MAX: usize = 4;
+const RECORDS_MAX: usize = 2;
+const READS_MAX: usize = 3;
+/// Changes with more characters may be clipped on a screen.
+const CHANGES_CHARS_MAX: usize = 100;
 /// A story almost always has room for the steps up to this distance.
 const NEAR_DISTANCE: u32 = 2;
 
 impl ProtocolSlice<'_> {
     /// Returns `None` for a first boot that sends nothing. Only a cited turn lists its timers.
-    pub(super) fn turn_step(&self, input: &TraceEntry, is_cited: bool) -> Option<Step> {
+    pub(super) fn turn(&self, path: &Path, input: &TraceEntry) -> Option<Candidate> {
         let run = self.graph.run;
+        let occasion = self.occasion(input);
+        let (summary, predicate) = if self.graph.last_input == Some(input.event) {
+            let (reads, ending) = (self.last_reads(), self.ending());
+            (ending.to_owned(), format!("{occasion}{reads}, and {ending}"))
+        } else {
+            let mut details = self.turn_details(input);
+            let is_boot = input.kind == TraceKind::Boot;
+            if path.edge.kind == EdgeKind::Cited && !is_boot {
+                details.extend(self.timers_set_by(input));
+            }
+            let reads = self.recovered_files(input);
+            match (details.join("; "), is_boot) {
+                (summary, _) if !summary.is_empty() => {
+                    (summary.clone(), format!("{occasion}{reads}: {summary}"))
+                }
+                (_, false) => ("no change".to_owned(), format!("{occasion}: no change")),
+                (_, true) if self.crash_before(input).is_none() => return None,
+                (_, true) => (String::new(), format!("{occasion}{reads}")),
+            }
+        };
+
         let node = NodeId(input.who.0);
-        let mut details = self.turn_details(input);
-        if is_cited && input.kind != TraceKind::Boot {
-            details.extend(self.timers_set_by(input));
+        let mut step = Step::of_node(run, node, input.at, &predicate).in_event(input.event);
+        if input.kind == TraceKind::Deliver && input.who != input.peer {
+            // The arrow names the message, so the note need not.
+            step.inputs = vec![self.message_mark(input)];
+            step.marks = vec![Shape::Note(input.who).mark(input.at, &summary)];
         }
-        let crash = self.graph.faults.crash_before(node, input.event);
-        let occasion = match (input.kind, crash) {
-            (TraceKind::Boot, None) if details.is_empty() => return None,
+        step.operation = run.operation(input).filter(|_| node_at(run, input.peer).is_none());
+
+        let has_changes = !run.details().changed_by(input.event).is_empty();
+        let mut candidate = Candidate::on(path, step).alone_if(has_changes);
+        let offset = sanitize(&format!("{} {occasion}", run.catalog.node(node))).len();
+        candidate.request = self.request_of_input(input, offset);
+        Some(candidate)
+    }
+
+    fn request_of_input(&self, input: &TraceEntry, offset: usize) -> Option<Request> {
+        if input.kind != TraceKind::Deliver {
+            return None;
+        }
+        let receipt = self.request_behind(input)?;
+        let sender = self.graph.turns.input(receipt.cause).filter(|it| self.lists_sends(it));
+        let sender = sender.map(|turn| Vertex::Turn(turn.event));
+        Some(Request { receipt: receipt.event, sender, arrow: None, offset: Some(offset) })
+    }
+
+    fn crash_before(&self, input: &TraceEntry) -> Option<EventId> {
+        let (_, crash) = self.graph.faults.crash_before(NodeId(input.who.0), input.event)?;
+        Some(crash.entry.event)
+    }
+
+    fn occasion(&self, input: &TraceEntry) -> String {
+        let run = self.graph.run;
+        match (input.kind, self.crash_before(input)) {
             (TraceKind::Boot, None) => "started".to_owned(),
-            (TraceKind::Boot, Some((_, crash))) => {
-                match describe_lost_records(run.details().lost_in(crash.entry.event)) {
+            (TraceKind::Boot, Some(crash)) => {
+                match describe_lost_records(run.details().lost_in(crash)) {
                     Some(lost) => format!("restarted without {lost}"),
                     None => "restarted".to_owned(),
                 }
             }
             (TraceKind::Timer, _) => format!("handled its timer {}", payload_text(run, input)),
             _ => self.receipt(input),
-        };
-
-        let summary = match details.is_empty() {
-            true => "no change".to_owned(),
-            false => details.join("; "),
-        };
-        let is_remote = input.kind == TraceKind::Deliver && input.who != input.peer;
-        let predicate = match (input.kind, details.is_empty()) {
-            (TraceKind::Boot, true) => occasion,
-            _ => format!("{occasion}: {summary}"),
-        };
-        let mut step = Step::of_node(run, node, input.at, &predicate).in_event(input.event);
-        if is_remote {
-            // The arrow names the message, so the note need not.
-            step.inputs = vec![self.message_mark(input)];
-            step.marks = vec![Shape::Note(input.who).mark(input.at, &summary)];
         }
-        step.operation = run.operation(input).filter(|_| node_at(run, input.peer).is_none());
-        Some(step)
+    }
+
+    /// Returns how the last handler of a run that has panicked ended.
+    fn ending(&self) -> &'static str {
+        let run = self.graph.run;
+        match run.panic_message() {
+            Some(message) if is_hang(message) => "did not return",
+            Some(message) if is_engine_error(message) => "got an error from its storage engine",
+            _ if run.details().has_wrecked_node => "panicked",
+            _ => "a check of the result panicked",
+        }
+    }
+
+    /// Returns a clause about what the handler that has panicked had read, or nothing.
+    fn last_reads(&self) -> String {
+        let reads = &self.graph.run.details().last_reads;
+        let last = reads[reads.len().saturating_sub(READS_MAX)..].iter();
+        let last: Vec<String> = last.map(|(file, range)| format!("{file}[{range:?}]")).collect();
+        match reads.len() {
+            0 => String::new(),
+            1..=READS_MAX => format!(", read {}", and_list(&last)),
+            _ => format!(", last read {}", and_list(&last)),
+        }
+    }
+
+    /// Returns a clause about the files that a boot has read, or nothing.
+    fn recovered_files(&self, input: &TraceEntry) -> String {
+        if input.kind != TraceKind::Boot {
+            return String::new();
+        }
+        let details = self.graph.run.details();
+        let files = details.files_read(NodeId(input.who.0), input.event..=input.event);
+        let names: Vec<String> = files.iter().map(ToString::to_string).collect();
+        if names.is_empty() { String::new() } else { format!(", and read {}", and_list(&names)) }
     }
 
     fn receipt(&self, input: &TraceEntry) -> String {
@@ -81,52 +160,112 @@ impl ProtocolSlice<'_> {
         text
     }
 
-    /// Lists the changed fields, the records that a crash later lost, the messages and the responses.
+    /// Lists the changed fields, the synced records, those that a crash later lost, the responses and
+    /// the messages.
     fn turn_details(&self, input: &TraceEntry) -> Vec<String> {
         let run = self.graph.run;
-        let changes = run.details().changed_by(input.event);
-        let mut details = Vec::new();
-        match changes.split_at_checked(FIELDS_MAX) {
-            Some((listed, [_, _, ..])) => {
-                let others = changes.len() - FIELDS_MAX;
-                details.push(format!("{} and {others} more", FieldChange::join(listed)));
-            }
-            _ if changes.is_empty() => {}
-            _ => details.push(FieldChange::join(changes)),
+        let effects = self.graph.turns.effects(input);
+        let mut details = Vec::from_iter(self.describe_changes(input));
+
+        let synced = effects.iter().filter(|effect| effect.kind == TraceKind::Force);
+        let mut records: Vec<String> = synced.map(|record| payload_text(run, record)).collect();
+        if RECORDS_MAX < records.len() {
+            let others = records.split_off(RECORDS_MAX).len();
+            records.push(format!("{others} more"));
+        }
+        if !records.is_empty() {
+            details.push(format!("synced {}", and_list(&records)));
         }
 
-        let mut receivers: Vec<(u16, Vec<String>)> = Vec::new();
-        let mut is_sending_told = false;
-        for effect in self.graph.turns.effects(input) {
+        for effect in effects {
             match effect.kind {
                 TraceKind::Write if run.details().is_lost(effect.event) => {
                     details.push(format!("wrote {} without a sync", payload_text(run, effect)));
                 }
-                TraceKind::Reply => details.push(format!("answered that {}", effect.text)),
-                TraceKind::Send => {
-                    is_sending_told |= self.is_received_in_slice(effect);
-                    let receiver = run.catalog.endpoint(effect.peer);
-                    match receivers.iter_mut().find(|(label, _)| *label == effect.label) {
-                        Some((_, names)) if names.contains(&receiver) => {}
-                        Some((_, names)) => names.push(receiver),
-                        None => receivers.push((effect.label, vec![receiver])),
-                    }
-                }
+                TraceKind::Reply => details.push(self.describe_reply(input, effect)),
                 _ => {}
             }
         }
-        // A later step that receives one of its messages says enough about a turn that has changes.
-        let is_interrupted = self.is_interrupted(input);
-        if changes.is_empty() || !is_sending_told || receivers.len() > 1 || is_interrupted {
-            for (label, names) in receivers {
+        if self.lists_sends(input) {
+            for (label, names) in self.receivers(input) {
                 let message = run.catalog.messages.name(label);
                 details.push(format!("sent {message} to {}", and_list(&names)));
             }
         }
-        if is_interrupted {
+        if self.is_interrupted(input) {
             details.push("the crash cut this handler short".to_owned());
         }
         details
+    }
+
+    /// If the changes are too long, truncations come first, and then the fields that most cited turns
+    /// change. The invariant is likeliest to depend on these.
+    fn describe_changes(&self, input: &TraceEntry) -> Option<String> {
+        let mut changes: Vec<_> = self.graph.run.details().changed_by(input.event).iter().collect();
+        let whole = FieldChange::join(changes.iter().copied());
+        if whole.len() <= CHANGES_CHARS_MAX {
+            return (!changes.is_empty()).then_some(whole);
+        }
+        let mut ranked: Vec<_> = changes.drain(..).enumerate().collect();
+        ranked.order_by_key(|(index, change)| {
+            (!change.is_truncation(), Reverse(self.citations_of(&change.field)), *index)
+        });
+        let count = if ranked.len() <= FIELDS_MAX + 1 { ranked.len() } else { FIELDS_MAX };
+        let listed = FieldChange::join(ranked[..count].iter().map(|(_, change)| *change));
+        Some(match ranked.len() - count {
+            0 => listed,
+            others => format!("{listed} and {others} more"),
+        })
+    }
+
+    /// Returns the number of cited turns that change a field.
+    fn citations_of(&self, field: &str) -> usize {
+        let details = self.graph.run.details();
+        let cited = self.graph.witness.citations.iter().map(|it| details.changed_by(it.event));
+        cited.filter(|changes| changes.iter().any(|change| change.affects(field))).count()
+    }
+
+    /// Describes a response to a client, with its request unless the turn has just received that.
+    fn describe_reply(&self, input: &TraceEntry, reply: &TraceEntry) -> String {
+        let run = self.graph.run;
+        let request = run.operation(reply);
+        let is_own = node_at(run, input.peer).is_none() && run.operation(input) == request;
+        match run.history.iter().find(|call| Some(call.op) == request).filter(|_| !is_own) {
+            Some(call) => {
+                format!(
+                    "answered that {}, for the request {}",
+                    reply.text,
+                    self.wording.request_text(call)
+                )
+            }
+            None => format!("answered that {}", reply.text),
+        }
+    }
+
+    fn sends(&self, input: &TraceEntry) -> impl Iterator<Item = &TraceEntry> {
+        self.graph.turns.effects(input).iter().copied().filter(|it| it.kind == TraceKind::Send)
+    }
+
+    /// Returns each type of message that a turn sent, with the names of its receivers.
+    fn receivers(&self, input: &TraceEntry) -> Vec<(u16, Vec<String>)> {
+        let mut receivers: Vec<(u16, Vec<String>)> = Vec::new();
+        for send in self.sends(input) {
+            let receiver = self.graph.run.catalog.endpoint(send.peer);
+            match receivers.iter_mut().find(|(label, _)| *label == send.label) {
+                Some((_, names)) if names.contains(&receiver) => {}
+                Some((_, names)) => names.push(receiver),
+                None => receivers.push((send.label, vec![receiver])),
+            }
+        }
+        receivers
+    }
+
+    /// A later step that receives one of its messages says enough about a turn that has changes.
+    fn lists_sends(&self, input: &TraceEntry) -> bool {
+        self.graph.run.details().changed_by(input.event).is_empty()
+            || !self.sends(input).any(|send| self.is_received_in_slice(send))
+            || 1 < self.receivers(input).len()
+            || self.is_interrupted(input)
     }
 
     fn is_interrupted(&self, input: &TraceEntry) -> bool {

@@ -8,6 +8,7 @@
 
 use super::{
     and_list,
+    responses::{Request, add_requests},
     step::{Halves, Mark},
 };
 use crate::{
@@ -49,6 +50,8 @@ pub(crate) struct Candidate {
     count: usize,
     /// Whether an equal step is no repetition of it, because something has undone it in between.
     is_alone: bool,
+    /// The request, if the step shows a response.
+    pub(super) request: Option<Request>,
 }
 
 /// How the sentence of a step follows from its marks, so that several nodes can share it.
@@ -104,6 +107,7 @@ impl Candidate {
             form: Form::Fixed,
             count: 1,
             is_alone: false,
+            request: None,
         }
     }
 
@@ -279,24 +283,27 @@ fn separate_responses(candidates: &[Candidate]) -> Vec<Candidate> {
 
 /// Returns one step for each line of these ordered steps.
 pub(super) fn merge(run: &Run, candidates: &[Candidate]) -> Vec<Step> {
-    let merged = |line: Vec<&Candidate>| {
-        let mut step = line[0].step.clone();
-        for Candidate { step: other, .. } in &line[1..] {
-            step.marks.extend(other.marks.iter().cloned());
-            step.inputs.extend(other.inputs.iter().cloned());
-            if other.kind == StepKind::Evidence {
-                step.kind = other.kind;
-            }
-            step.until = step.until.max(other.until);
-            step.text = line[0].form.sentence(run, &step.marks);
+    let separated = separate_responses(candidates);
+    let lines = lines(run, separated.iter());
+    (0..lines.len()).map(|index| merge_line(run, &lines[index], &lines[..index])).collect()
+}
+
+fn merge_line(run: &Run, line: &[&Candidate], earlier: &[Vec<&Candidate>]) -> Step {
+    let mut step = line[0].step.clone();
+    for Candidate { step: other, .. } in &line[1..] {
+        step.marks.extend(other.marks.iter().cloned());
+        step.inputs.extend(other.inputs.iter().cloned());
+        if other.kind == StepKind::Evidence {
+            step.kind = other.kind;
         }
-        if let count @ 2.. = line[0].count {
-            let until = step.until.filter(|until| step.at + Duration::from_millis(1) <= *until);
-            let end =
-                until.map(|it| format!(", until {}", it.as_seconds_text(3))).unwrap_or_default();
-            step.append(&format!(" ({count} times{end})"));
-        }
-        step
-    };
-    lines(run, separate_responses(candidates).iter()).into_iter().map(merged).collect()
+        step.until = step.until.max(other.until);
+        step.text = line[0].form.sentence(run, &step.marks);
+    }
+    add_requests(run, &mut step, line, earlier);
+    if let count @ 2.. = line[0].count {
+        let until = step.until.filter(|until| step.at + Duration::from_millis(1) <= *until);
+        let end = until.map(|it| format!(", until {}", it.as_seconds_text(3))).unwrap_or_default();
+        step.append(&format!(" ({count} times{end})"));
+    }
+    step
 }

@@ -22,15 +22,18 @@ use crate::{
         system::{SystemGraph, activity::role_of, citations::Anchor},
     },
     engine::{
-        api::protocol::StepInfo,
-        observe::work::{ActionEffect, Input, RequeueCause, ServerChoice},
+        api::{declarations::Symptom, protocol::StepInfo},
+        observe::{
+            trace::finding::PermittingSetting,
+            work::{ActionEffect, Input, RequeueCause, ServerChoice},
+        },
     },
     report::{prelude::*, text::sanitize},
 };
 
 const SENTENCES_MAX: usize = 3;
 
-/// What happened in the slice of a system, as far as it selects settings.
+/// What happened in a slice, as far as it selects settings.
 #[derive(Default)]
 pub(super) struct Circumstances {
     pub(super) handlers: Vec<Symbol>,
@@ -39,6 +42,8 @@ pub(super) struct Circumstances {
     harms: Vec<Harm>,
     /// Sentences about the choices that the seed has made for a database.
     choices: Vec<String>,
+    /// The kind of wrong read in the slice of a protocol.
+    symptom: Option<Symptom>,
 }
 
 /// Returns the sentences, the likeliest cause first.
@@ -55,13 +60,22 @@ pub(super) fn of(run: &Run, property: &str, slice: &Slice, system: &Circumstance
     let mut sentences: Vec<String> = guards.map(|(_, step)| safeguard(step)).collect();
     if sentences.is_empty() {
         sentences.extend(omitted().filter(|it| is_in_slice(it.0)).map(|(_, step)| safeguard(step)));
-        sentences.extend(run.finding(property).setup.iter().cloned());
+        sentences.extend(settings_behind(system.symptom, &run.finding(property).setup));
     }
     if !run.details().violated_without_choices.contains(&property) {
         sentences.extend(system.choices.iter().cloned());
     }
     sentences.extend(system.caveats(run));
     sentences.iter().take(SENTENCES_MAX).map(|sentence| sanitize(sentence)).collect()
+}
+
+/// Returns the sentences about the settings that permit a violation. If some of them permit the symptom
+/// that the story shows, those that only permit other symptoms are left out.
+fn settings_behind(symptom: Option<Symptom>, all: &[PermittingSetting]) -> Vec<String> {
+    let is_explained = symptom.is_some() && all.iter().any(|it| it.symptom == symptom);
+    let kept =
+        all.iter().filter(|it| !is_explained || it.symptom.is_none() || it.symptom == symptom);
+    kept.map(|setting| setting.sentence.clone()).collect()
 }
 
 /// Describes an omitted step by the first sentence of its documentation, or else by its name.
@@ -74,6 +88,10 @@ pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
 }
 
 impl Circumstances {
+    pub(super) fn with_symptom(symptom: Option<Symptom>) -> Self {
+        Self { symptom, ..Self::default() }
+    }
+
     pub(super) fn of(graph: &SystemGraph<'_>, slice: &Slice) -> Self {
         let mut found = Self { choices: choices(graph, slice), ..Self::default() };
         found.harms.extend((graph.horizon == Time::MAX).then_some(Harm::Loss));

@@ -8,24 +8,28 @@
 //!   db restarted, read data.db[0..320], and panicked
 //! ```
 //!
-//! Which bytes a recovery depends on is unknown, so these are the last crashes before the violation.
-//! `shrink` leaves only those that it needs.
+//! Which bytes a recovery depends on is unknown, so these are the last crashes before the violation, and
+//! the last changes of each file that it read. `shrink` leaves only the crashes that it needs.
 
-use super::{and_list, events::Wording, selection::Candidate};
+use super::{
+    events::Wording,
+    file_names::{describe_crash, describe_series, is_same_series, name_of},
+    selection::Candidate,
+};
 use crate::{
     causality::{
         faults::{Fault, FaultKind},
+        files::{changes_before, changes_read_after},
         graph::Vertex,
     },
     checkers::Witness,
     engine::{
         faults::FaultClass,
         network::Endpoint,
-        observe::{trace::details::EntryDetails, work::Work},
-        sim::progress::is_hang,
-        storage::outcome::{Fate, FileChange, FileCrash, UnsyncedChange},
+        observe::work::Work,
+        storage::outcome::{Fate, FileChange, FileCrash, UnsyncedChange, WriteName},
     },
-    report::{panic::last_handled, prelude::*},
+    report::prelude::*,
     scenario::run::RuleReport,
 };
 
@@ -35,10 +39,9 @@ const CRASHES_MAX: usize = 3;
 /// The number of lines for the unsynced changes of one crash.
 const CHANGE_LINES_MAX: usize = 4;
 const FAILED_SYNCS_MAX: usize = 2;
-const READS_MAX: usize = 3;
 
 /// Returns whether a node has written to a file, and a crash or a failed sync has followed.
-pub(crate) fn has_disturbed_files(run: &Run) -> bool {
+pub(super) fn has_disturbed_files(run: &Run) -> bool {
     let mut later = run.entries.iter().skip_while(|entry| entry.kind != TraceKind::FileWrite);
     later.any(|entry| matches!(entry.kind, TraceKind::Crash | TraceKind::SyncFailed))
 }
@@ -68,20 +71,15 @@ pub(super) fn add_steps(
         if main.is_none_or(|main| main == outcome.crash) {
             told.extend(change_steps(run, outcome, crash.entry.at));
         }
-        told.push(disk_step(run, crash.entry, &outcome.describe()));
+        told.push(disk_step(run, crash.entry, &describe_crash(outcome)));
     }
     if let Some((_, crash)) = crashes.last() {
         told.extend(last_discard(run, crash.entry));
-        if is_users(run) && outcome(crash).is_none() {
-            told.extend(last_write(run, crash.entry));
-        }
         told.extend(refusal(run, crash.entry, told));
     }
     if is_users(run) {
+        told.extend(recovered_changes(run, &crashes, horizon, told));
         told.extend(disk_faults(wording, told, horizon));
-    }
-    if run.has_panicked() && !run.catalog.runs_program {
-        told.extend(panic_step(run));
     }
     main
 }
@@ -130,6 +128,8 @@ fn disk_step(run: &Run, entry: &TraceEntry, predicate: &str) -> Candidate {
 /// those are too many, plain writes give way, since the crash's own line names them.
 fn change_steps(run: &Run, crash: &FileCrash, crashed_at: Time) -> Vec<Candidate> {
     let mut series: Vec<&[UnsyncedChange]> = crash.changes.chunk_by(is_same_series).collect();
+    // The crash's own line names each record and page.
+    series.retain(|it| !matches!(name_of(&it[0].change), Some(WriteName::Numbered { .. })));
     if series.len() > CHANGE_LINES_MAX {
         series.retain(|it| {
             !matches!(it[0].change, FileChange::Write { .. })
@@ -140,53 +140,32 @@ fn change_steps(run: &Run, crash: &FileCrash, crashed_at: Time) -> Vec<Candidate
         let event = series[0].event;
         let at = run.entry(event).map_or(crashed_at, |entry| entry.at);
         let predicate = describe_series(series.iter().map(|it| &it.change).collect());
-        Candidate::new(None, Step::of_node(run, crash.node, at, &predicate).in_event(event))
+        let step = Step::of_node(run, crash.node, at, &predicate).in_event(event);
+        let mut candidate = Candidate::new(None, step);
+        candidate.vertices.extend(series.iter().map(|it| Vertex::FileChange(it.event)));
+        candidate
     };
     series[series.len().saturating_sub(CHANGE_LINES_MAX)..].iter().map(step).collect()
 }
 
-/// Returns whether two consecutive changes share a line.
-pub(in crate::report) fn is_same_series(one: &UnsyncedChange, next: &UnsyncedChange) -> bool {
-    let is_alike = match (&one.change, &next.change) {
-        (FileChange::Write { file, .. }, FileChange::Write { file: other, .. }) => file == other,
-        (FileChange::Remove(_), FileChange::Remove(_)) => true,
-        _ => false,
-    };
-    is_alike && one.fate == next.fate && !matches!(one.fate, Fate::Torn { .. })
+/// Tells the last changes of the files that the recovery after the last crash has read.
+fn recovered_changes(
+    run: &Run,
+    crashes: &[(usize, &Fault<'_>)],
+    horizon: EventId,
+    told: &[Candidate],
+) -> Vec<Candidate> {
+    let node = crashes.last().map(|(_, crash)| crash.entry.who);
+    let own: Vec<_> =
+        crashes.iter().map(|(_, crash)| crash.entry).filter(|it| Some(it.who) == node).collect();
+    let mut changes = changes_read_after(run, &own, horizon);
+    changes.retain(|(entry, _)| !tells_change(told, entry.event));
+    let steps = changes.iter().map(|(entry, change)| step_at(run, entry, &change.predicate()));
+    steps.map(|step| Candidate::new(None, step)).collect()
 }
 
-/// Returns the predicate for a series of changes.
-pub(in crate::report) fn describe_series(changes: Vec<&FileChange>) -> String {
-    match changes[..] {
-        [only] => only.predicate(),
-        [FileChange::Remove(_), ..] => {
-            let name = |change: &&FileChange| match change {
-                FileChange::Remove(file) => Some(file.to_string()),
-                _ => None,
-            };
-            format!("removed {}", and_list(&changes.iter().filter_map(name).collect::<Vec<_>>()))
-        }
-        [first, last] => format!("{} and {}", first.predicate(), last.noun()),
-        [first, .., last] => {
-            format!("made {} writes, from {} to {}", changes.len(), first.noun(), last.noun())
-        }
-        [] => unreachable!("a series has a change"),
-    }
-}
-
-/// Returns the changes to files from the node's last boot until its crash, latest first.
-fn changes_before<'a>(
-    run: &'a Run,
-    crash: &'a TraceEntry,
-) -> impl Iterator<Item = (&'a TraceEntry, &'a FileChange)> {
-    let earlier = run.entries.iter().rev().skip_while(|entry| crash.event <= entry.event);
-    let own = earlier.filter(|entry| entry.who == crash.who);
-    own.take_while(|entry| entry.kind != TraceKind::Boot).filter_map(|entry| {
-        match run.details().entry(entry.event)? {
-            EntryDetails::File(change) => Some((entry, &**change)),
-            _ => None,
-        }
-    })
+fn tells_change(told: &[Candidate], change: EventId) -> bool {
+    told.iter().any(|it| it.vertices.contains(&Vertex::FileChange(change)))
 }
 
 /// Tells the node's last rename, truncation or removals before a crash that has not undone them. They
@@ -196,7 +175,11 @@ fn last_discard(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
     if unsynced.iter().any(|it| it.change.discards()) || unsynced.is_empty() && !is_users(run) {
         return None;
     }
-    let mut discards = changes_before(run, crash).filter(|(_, change)| change.discards());
+    let boot = run.entries.iter().rfind(|entry| {
+        (entry.kind, entry.who) == (TraceKind::Boot, crash.who) && entry.event < crash.event
+    })?;
+    let since_boot = changes_before(run, crash).take_while(|(entry, _)| boot.event < entry.event);
+    let mut discards = since_boot.filter(|(_, change)| change.discards());
     let (entry, last) = discards.next()?;
     let is_removal = |change: &FileChange| matches!(change, FileChange::Remove(_));
     let together = discards
@@ -204,14 +187,8 @@ fn last_discard(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
     let mut changes: Vec<&FileChange> = together.map(|(_, change)| change).collect();
     changes.reverse();
     changes.push(last);
-    Some(Candidate::new(None, step_at(run, entry, &describe_series(changes))))
-}
-
-/// Tells where the node wrote last. If the crash has lost nothing, the recovery may have missed that write.
-fn last_write(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
-    let is_write = |change: &FileChange| matches!(change, FileChange::Write { .. });
-    let (entry, write) = changes_before(run, crash).find(|(_, change)| is_write(change))?;
-    Some(Candidate::new(None, step_at(run, entry, &write.predicate())))
+    let step = step_at(run, entry, &describe_series(changes));
+    Some(Candidate::new(Some(Vertex::FileChange(entry.event)), step))
 }
 
 /// Tells what the node has remarked during the boot after a crash, such as why it refuses to serve.
@@ -247,23 +224,4 @@ fn disk_faults(wording: &Wording<'_>, told: &[Candidate], horizon: EventId) -> V
         steps.push(Candidate::new(Some(Vertex::Fault(index)), wording.fault_step(fault)));
     }
     steps
-}
-
-fn panic_step(run: &Run) -> Option<Candidate> {
-    let input = last_handled(run)?;
-    let occasion = match input.kind {
-        TraceKind::Boot => "restarted".to_owned(),
-        TraceKind::Timer => format!("handled its timer {}", input.text),
-        _ => format!("received {}", input.text),
-    };
-    let reads = &run.details().last_reads;
-    let last = reads[reads.len().saturating_sub(READS_MAX)..].iter();
-    let last: Vec<String> = last.map(|(file, range)| format!("{file}[{range:?}]")).collect();
-    let predicate = match reads.len() {
-        _ if run.panic_message().is_some_and(is_hang) => format!("{occasion}, and did not return"),
-        0 => format!("{occasion}, and panicked"),
-        1..=READS_MAX => format!("{occasion}, read {}, and panicked", and_list(&last)),
-        _ => format!("{occasion}, last read {}, and panicked", and_list(&last)),
-    };
-    Some(Candidate::new(None, step_at(run, input, &predicate).of_kind(StepKind::Evidence)))
 }

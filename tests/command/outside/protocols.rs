@@ -89,7 +89,10 @@ const OTHER_BUGS: [(&str, u64); 12] = [
 fn the_law_of_stories_holds_for_each_planted_and_published_bug() {
     let mut cases = Vec::new();
     for (name, bug, seed, _) in BUGS {
-        cases.push(story::law::Case::new(&format!("{name}.ron --set protocol.bug={bug}"), seed..seed + 1));
+        cases.push(story::law::Case::new(
+            &format!("{name}.ron --set protocol.bug={bug}"),
+            seed..seed + 1,
+        ));
     }
     cases.extend(OTHER_BUGS.map(|(line, seed)| story::law::Case::new(line, seed..seed + 1_000)));
     PROTOCOLS.check_stories(&cases);

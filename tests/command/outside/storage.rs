@@ -229,7 +229,8 @@ fn the_law_of_stories_holds_for_each_planted_bug() {
     for round in seed_range(amount(1, 2)) {
         let first = round * 10_000;
         for (bug, ..) in BUGS {
-            let case = story::law::Case::new(&with_bug("small_log.ron", bug), first..first + 20_000);
+            let case =
+                story::law::Case::new(&with_bug("small_log.ron", bug), first..first + 20_000);
             cases.push(story::law::Case { recovered_files: &["snapshot", "log"], ..case });
         }
     }

@@ -36,7 +36,9 @@ enum Excuse {
     /// It is the jitter of latencies, which only decides the order of events. The story shows that order.
     Jitter,
     /// Other seeds fail about as often without it, so it has only shifted the timing of this one.
-    ShiftsTiming,
+    SimilarRate,
+    /// `shrink`, which fixes the timing of all else, keeps the failure without it.
+    ShrunkAway,
 }
 
 /// What the story of one failure has shown.
@@ -108,15 +110,23 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
+fn witness_of(run: &Value, property: &str) -> Value {
+    let result = list(&run["checks"]).iter().find(|check| check["name"] == property);
+    result.map(|check| check["witness"].clone()).unwrap_or_default()
+}
+
+fn story_of(witness: &Value) -> Vec<String> {
+    list(&witness["story"]).iter().map(|line| text(line).trim().to_owned()).collect()
+}
+
 /// Checks the law for the first failure of a case. Returns `None` if none of its seeds fails.
 pub(crate) fn check(program: &Program<'_>, case: &Case) -> Option<Outcome> {
     let seed = case.failing_seed(program)?;
     let why = causes::ask_why(program, case, seed);
     let property = text(&why["fingerprint"]).split('/').next().unwrap().to_owned();
     let run = case.json(program, &words("run"), Some(seed));
-    let result = list(&run["checks"]).iter().find(|check| check["name"] == property.as_str());
-    let witness = result.map(|check| check["witness"].clone()).unwrap_or_default();
-    let story = list(&witness["story"]).iter().map(|line| text(line).trim().to_owned()).collect();
+    let witness = witness_of(&run, &property);
+    let story = story_of(&witness);
     let failure = Failure { program, case, seed, property, run, witness, story };
 
     let mut outcome = Outcome { steps: failure.story.len(), ..Outcome::default() };
@@ -162,7 +172,8 @@ pub(crate) fn assert_law_holds(outcomes: Vec<Option<Outcome>>, failures_min: usi
     for (excuse, count) in excuses {
         let percent_max = match excuse {
             Excuse::Jitter => 50,
-            Excuse::ShiftsTiming => 50,
+            Excuse::SimilarRate => 50,
+            Excuse::ShrunkAway => 50,
         };
         assert!(count * 100 <= percent_max * sample, "{count} causes are excused as {excuse:?}");
     }

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   --trace, --report, --export, … ──▶ full recording ── too large ──▶ rerun for the verdicts
-//!   the summary alone ───────────────▶ outline ── panic or stall ──▶ rerun with the last handler
-//!                                              └─ violation ──▶ rerun in full, for its story
+//!   the summary alone ───────────────▶ outline ── stall ──▶ rerun with the last handler
+//!                                              └─ violation or panic ──▶ rerun in full, for its story
 //! ```
 //!
 //! A user's program is always recorded in full: its runs are short, and a rerun would repeat its
@@ -82,9 +82,7 @@ impl ScenarioRunner<'_> {
 
     /// Reruns an outlined run that has panicked, to record what its story or its summary needs.
     fn with_steps_to_panic(&self, run: Run) -> Run {
-        let has_written_files =
-            run.counters.disk.syncs > 0 || !run.details().file_crashes.is_empty();
-        if has_written_files && run.counters.events < story::STORY_EVENTS_MAX {
+        if run.counters.events < story::STORY_EVENTS_MAX {
             let recorded = CapturedRun::of(&self.file.plan, run.seed, &|run| catch_panic(run)).run;
             if recorded.hash == run.hash {
                 return recorded;

@@ -176,8 +176,9 @@ impl<P: Protocol> Ctx<'_, P> {
     #[inline(never)]
     fn close_session(&mut self) {
         self.defer_calls();
-        let Session { disk, faults, incidents, exposed_rules, .. } =
+        let Session { disk, faults, incidents, exposed_rules, reads, .. } =
             session::end().expect("the handler has a session");
+        self.core.record_reads(self.me, reads.as_deref().unwrap_or_default());
         let now = self.core.now();
         let storage = self.core.storage(self.me);
         *storage.disk_mut() = disk;

@@ -14,7 +14,10 @@ use crate::{
     base::payload_fields::PayloadFields,
     engine::{
         faults::script::Injection,
-        observe::changes::{Changes, FieldChange, StateChange},
+        observe::{
+            changes::{Changes, StateChange},
+            differences::FieldChange,
+        },
         prelude::*,
         storage::{
             disk::FileName,
@@ -22,7 +25,7 @@ use crate::{
         },
     },
 };
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 /// The typed content of a trace entry.
 #[derive(Clone, Debug)]
@@ -65,6 +68,12 @@ pub(crate) struct RunDetails {
     pub(crate) answered_unknown: Vec<OpId>,
     /// The power failures that have met unsynced changes to files, in order.
     pub(crate) file_crashes: Vec<FileCrash>,
+    /// The short texts that the protocol gives its payloads, by event.
+    pub(crate) captions: Vec<(EventId, String)>,
+    /// The files that each handler has read, by the event of its input.
+    pub(crate) file_reads: Vec<(EventId, NodeId, FileName)>,
+    /// Whether a handler has panicked, and neither an invariant nor a checker.
+    pub(crate) has_wrecked_node: bool,
     /// What a handler that has panicked had read through its disk handles.
     pub(crate) last_reads: Vec<(FileName, Range<u32>)>,
     /// What the last handlers before a violation changed, in order. `None` unless the protocol is a
@@ -148,6 +157,33 @@ impl RunDetails {
         index.map_or(&[], |index| &changes[index].fields)
     }
 
+    pub(crate) fn caption(&self, event: EventId) -> Option<&str> {
+        let index = self.captions.binary_search_by_key(&event, |(event, _)| *event).ok()?;
+        Some(&self.captions[index].1)
+    }
+
+    /// Returns the different files that a node has read in the handlers of these events, in order.
+    pub(crate) fn files_read(
+        &self,
+        node: NodeId,
+        events: RangeInclusive<EventId>,
+    ) -> Vec<FileName> {
+        let mut files = Vec::new();
+        for (event, reader, file) in &self.file_reads {
+            if *reader == node && events.contains(event) && !files.contains(file) {
+                files.push(*file);
+            }
+        }
+        files
+    }
+
+    /// Notes that the handler of an event has read a file.
+    pub(crate) fn add_file_read(&mut self, input: EventId, node: NodeId, file: FileName) {
+        if self.file_reads.last() != Some(&(input, node, file)) {
+            self.file_reads.push((input, node, file));
+        }
+    }
+
     pub(crate) fn is_checkpoint(&self, event: EventId) -> bool {
         self.checkpoints.binary_search(&event).is_ok()
     }
@@ -161,6 +197,7 @@ impl RunDetails {
     /// Drops the details of the events that have no entry among `kept`.
     pub(super) fn retain(&mut self, kept: &[TraceEntry]) {
         self.checkpoints.retain(|event| kept.binary_search_by_key(event, |it| it.event).is_ok());
+        self.captions.retain(|(event, _)| kept.binary_search_by_key(event, |it| it.event).is_ok());
         let mut kept = kept.iter().map(|entry| entry.event).peekable();
         self.entries.retain(|(event, _)| {
             while kept.next_if(|earlier| earlier < event).is_some() {}
@@ -176,5 +213,8 @@ impl RunDetails {
         self.answered_unknown.clear();
         self.file_crashes.clear();
         self.last_reads.clear();
+        self.captions.clear();
+        self.file_reads.clear();
+        self.has_wrecked_node = false;
     }
 }

@@ -11,6 +11,7 @@
 use crate::{
     base::{ids::OpId, symbol::Symbol},
     engine::{
+        api::declarations::Symptom,
         events::{named::EventValue, signal::Signal},
         prelude::*,
     },
@@ -33,10 +34,18 @@ pub struct Finding {
     pub(crate) cited: Vec<CitedEvent>,
     /// The events, tables, fields and columns that the violated rule names.
     pub(crate) names: Vec<Symbol>,
-    /// Sentences about the settings that permit the violation, the likeliest first.
-    pub(crate) setup: Vec<String>,
+    /// The likeliest first.
+    pub(crate) setup: Vec<PermittingSetting>,
     /// The checker's own story, which takes the place of the one from the causal graph.
     pub(crate) account: Option<Account>,
+}
+
+/// A setting that permits a violation.
+#[derive(Clone, Debug)]
+pub(crate) struct PermittingSetting {
+    pub(crate) sentence: String,
+    /// The only kind of wrong read that it permits, if the protocol declares one.
+    pub(crate) symptom: Option<Symptom>,
 }
 
 /// A violation in one sentence, and the steps that led to it.

@@ -101,8 +101,8 @@ fn log_loss(evidence: &Evidence<'_>, since: Time, recovery: &Event<'_>) -> Optio
         let node = event.text("node");
         let write = format!("key {} = {}", event.text("key"), event.text("value"));
         let (label, style) = match event.name {
-            "log.recovered" => (format!("serves with the log up to position {position}"), RECOVERY),
-            "log.appended" => (format!("logs {write} at position {position}"), EVENT),
+            "log.recovered" => (format!("serves with the log up to record {position}"), RECOVERY),
+            "log.appended" => (format!("logs {write} as record {position}"), EVENT),
             "request" => (format!("requests {}", event.text("operation")), EVENT),
             "response" => (format!("receives {}", event.text("outcome")), EVENT),
             _ => continue,

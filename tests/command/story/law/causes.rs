@@ -1,18 +1,20 @@
 //! The first point of the law: a story shows each cause that `why` confirms.
 //!
 //! ```text
-//!   why: holds without it ──▶ the words of such a step ──absent──▶ a sweep without it ──▶ excuse │ breach
+//!   why: holds without it ──▶ the words of such a step ──absent──▶ a sweep without it, and `shrink` ──▶ excuse │ breach
 //! ```
 
-use super::{Case, Excuse, Failure, Outcome, list, text};
+use super::{Case, Excuse, Failure, Outcome, list, story_of, text, witness_of};
 use crate::guards::law::{Program, set_flags, words};
 use serde_json::Value;
+use std::cell::OnceCell;
 
 /// In runs. A quarter of them goes to the causes, and the omitted steps are the first fixes to be tried.
 const WHY_BUDGET: u64 = 100;
 /// The comparison of two failure rates ends after this many failures, or else this many seeds.
 const FAILURES_MIN: u64 = 10;
-const SEEDS_MAX: u64 = 30_000;
+const SEEDS_MAX: u64 = 500;
+const SHRINK_BUDGET: u64 = 1_000;
 
 const CRASH: &[&str] = &["crashed", "crashes", "was restored", "was wiped"];
 const LOSS: &[&str] = &["was lost", "message faults"];
@@ -53,12 +55,13 @@ pub(super) fn ask_why(program: &Program<'_>, case: &Case, seed: u64) -> Value {
 }
 
 pub(super) fn check(failure: &Failure<'_>, why: &Value, outcome: &mut Outcome) {
+    let shrunk = OnceCell::new();
     for cause in list(&why["causes"]).iter().filter(|cause| is_confirmed(cause)) {
         outcome.causes += 1;
-        if is_shown(failure, cause) {
+        if is_shown(failure, &failure.story, cause) {
             continue;
         }
-        match excuse(failure, cause) {
+        match excuse(failure, cause, &shrunk) {
             Some(excuse) => outcome.excuses.push(excuse),
             None => outcome.breaches.push(format!("cause: {}", text(&cause["change"]))),
         }
@@ -72,17 +75,17 @@ fn is_confirmed(cause: &Value) -> bool {
         && cause["sets"][0][0] != "script.messages"
 }
 
-fn is_shown(failure: &Failure<'_>, cause: &Value) -> bool {
+fn is_shown(failure: &Failure<'_>, story: &[String], cause: &Value) -> bool {
     let change = text(&cause["change"]);
     if cause["kind"] == "restored" {
-        let mut skips = failure.story.iter().filter_map(|it| it.split_once("skipped the step "));
+        let mut skips = story.iter().filter_map(|it| it.split_once("skipped the step "));
         return skips.any(|(_, rest)| change.contains(rest.split([' ', ',']).next().unwrap()));
     }
     // Several rules are removed together if any one of them suffices for the failure.
     list(&cause["sets"]).iter().any(|set| {
         let words = words_of(failure, text(&set[0]), change);
         let node = node_of(change).filter(|_| list(&cause["sets"]).len() == 1);
-        failure.story.iter().any(|step| {
+        story.iter().any(|step| {
             words.iter().any(|word| step.contains(word)) && node.is_none_or(|it| step.contains(it))
         })
     })
@@ -106,14 +109,35 @@ fn words_of(failure: &Failure<'_>, path: &str, change: &str) -> &'static [&'stat
     panic!("the test has no words for the change `{change}` of `{path}`")
 }
 
-fn excuse(failure: &Failure<'_>, cause: &Value) -> Option<Excuse> {
+fn excuse(failure: &Failure<'_>, cause: &Value, shrunk: &OnceCell<Vec<String>>) -> Option<Excuse> {
     if cause["kind"] == "restored" {
         return None;
     }
     if text(&cause["change"]).starts_with("without latency jitter") {
         return Some(Excuse::Jitter);
     }
-    let sets = list(&cause["sets"]).iter().map(|set| format!("{}={}", text(&set[0]), text(&set[1])));
+    if has_similar_rate(failure, cause) {
+        return Some(Excuse::SimilarRate);
+    }
+    let shrunk = shrunk.get_or_init(|| shrunk_story(failure));
+    (!shrunk.is_empty() && !is_shown(failure, shrunk, cause)).then_some(Excuse::ShrunkAway)
+}
+
+/// Returns the story of the shrunk run, which has every fault that remains.
+fn shrunk_story(failure: &Failure<'_>) -> Vec<String> {
+    let Failure { program, case, seed, property, .. } = failure;
+    let name = format!("{}{seed}{}", case.scenario, case.flags.concat());
+    let file = format!("{}.ron", name.replace(|it: char| !it.is_alphanumeric(), "_"));
+    _ = std::fs::remove_file(program.home.join(&file));
+    let shrink = format!("shrink --budget {SHRINK_BUDGET} --keep {property} -o {file}");
+    case.call(program, &words(&shrink), Some(*seed));
+    let run = Case::new(&file, 0..0).json(program, &words("run"), None);
+    story_of(&witness_of(&run, property))
+}
+
+fn has_similar_rate(failure: &Failure<'_>, cause: &Value) -> bool {
+    let sets =
+        list(&cause["sets"]).iter().map(|set| format!("{}={}", text(&set[0]), text(&set[1])));
     let without = set_flags(&sets.collect::<Vec<_>>());
 
     let mut seeds = FAILURES_MIN * 2;
@@ -122,15 +146,16 @@ fn excuse(failure: &Failure<'_>, cause: &Value) -> Option<Excuse> {
         seeds *= 3;
         unchanged = count_failures(failure, seeds, &[]);
     }
-    // A cause of most failures leaves far fewer. A third allows for chance in samples of this size.
+    // A cause of most failures leaves far fewer. Half allows for chance in samples of this size.
     let remaining = count_failures(failure, seeds, &without);
-    (0 < remaining && unchanged <= remaining * 3).then_some(Excuse::ShiftsTiming)
+    FAILURES_MIN <= unchanged && unchanged <= remaining * 2
 }
 
 fn count_failures(failure: &Failure<'_>, seeds: u64, flags: &[String]) -> u64 {
     let sweep = words(&format!("sweep -j 1 -n {seeds} --max-failures {seeds}"));
     let result = failure.case.json(failure.program, &[&sweep[..], flags].concat(), None);
     let prefix = format!("{}/", failure.property);
-    let own = list(&result["failures"]).iter().filter(|it| text(&it["fingerprint"]).starts_with(&prefix));
+    let own =
+        list(&result["failures"]).iter().filter(|it| text(&it["fingerprint"]).starts_with(&prefix));
     own.map(|it| it["seeds"].as_u64().unwrap()).sum()
 }

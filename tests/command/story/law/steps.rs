@@ -50,7 +50,8 @@ pub(super) fn missing_changes(failure: &Failure<'_>) -> Vec<String> {
     }
 
     let citations = list(&failure.witness["citations"]).iter();
-    let changes: Vec<_> = citations.filter(|it| text(&it["says"]).starts_with("changed ")).collect();
+    let changes: Vec<_> =
+        citations.filter(|it| text(&it["says"]).starts_with("changed ")).collect();
     // Only an invariant's witness has no fact to cite, and so describes the fields.
     if !changes.iter().any(|it| shows_change(&format!(": {}", text(&it["says"])))) {
         return missing;
@@ -120,7 +121,9 @@ fn is_without_effect(line: &str, changes: &[(String, String)]) -> bool {
 fn has_file_step(story: &[String], time: &str, file: &str) -> bool {
     story.iter().map(|step| parts(step)).any(|(at, sentence)| {
         let is_series = sentence.contains(" writes, from ") || sentence.contains("] and ");
-        (at == time || is_series && at <= time) && has_word(sentence, file) && !sentence.contains("disk ")
+        (at == time || is_series && at <= time)
+            && has_word(sentence, file)
+            && !sentence.contains("disk ")
     })
 }
 
@@ -176,7 +179,8 @@ pub(super) fn missing_requests(story: &[String]) -> Vec<String> {
 
 #[test]
 fn a_response_without_its_request_is_noticed() {
-    let story = ["0.1s   c sent Prepare(t1) to p1", "0.2s   p1 sent Yes(t1) to c"].map(str::to_owned);
+    let story =
+        ["0.1s   c sent Prepare(t1) to p1", "0.2s   p1 sent Yes(t1) to c"].map(str::to_owned);
     assert_eq!(missing_requests(&story), [""; 0]);
     assert_eq!(missing_requests(&story[1..]), ["request: that of Yes"]);
 }

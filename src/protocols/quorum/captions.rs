@@ -1,0 +1,34 @@
+//! The short texts of the messages of quorum replication, for stories and their diagrams.
+//!
+//! ```text
+//!   State(o35, [value 16 at 0.150921s by o31]) ──▶ State(o35, value 16)
+//! ```
+//!
+//! A version matters only where a replica ignores a write because of it, and the replica then remarks on it.
+
+use super::{Message, Record, StoreRequest, versions::Versions};
+use std::any::Any;
+
+pub(super) fn caption(payload: &dyn Any, _: &[String]) -> Option<String> {
+    if let Some(Record::Kept(key, versions)) = payload.downcast_ref() {
+        return Some(format!("Kept(key {key}, {})", values(versions)));
+    }
+    match payload.downcast_ref()? {
+        Message::State(op, versions) => Some(format!("State({op}, {})", values(versions))),
+        Message::Store(StoreRequest { op, key, versions, home: None }) => {
+            Some(format!("Store({op}, key {key}, {})", values(versions)))
+        }
+        Message::Hint(key, versions) => Some(format!("Hint(key {key}, {})", values(versions))),
+        Message::Taken(key, versions) => Some(format!("Taken(key {key}, {})", values(versions))),
+        _ => None,
+    }
+}
+
+fn values(versions: &Versions) -> String {
+    let values: Vec<String> = versions.iter().map(|version| version.value.to_string()).collect();
+    match &values[..] {
+        [] => "no value".to_owned(),
+        [only] => format!("value {only}"),
+        siblings => format!("values {}", siblings.join(" and ")),
+    }
+}

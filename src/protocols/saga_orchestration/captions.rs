@@ -1,0 +1,49 @@
+//! The short texts of the messages, records and timers of orchestrated sagas, for stories and their diagrams.
+//!
+//! ```text
+//!   Do(step 2 of saga 1) ──▶ Do payment (saga 1)
+//! ```
+
+use super::{Message, Record, StepId, Timer, calls::decode_call_id};
+use crate::blocks::{database, rpc};
+use std::any::Any;
+
+pub(super) fn caption(payload: &dyn Any, steps: &[String]) -> Option<String> {
+    let (verb, StepId { saga, step }) = if let Some(message) = payload.downcast_ref() {
+        let (verb, step) = of_message(message);
+        (verb.to_owned(), step)
+    } else if let Some(timer) = payload.downcast_ref() {
+        of_timer(timer)?
+    } else {
+        let Record::Service(database::Record::Committed(commit)) = payload.downcast_ref()? else {
+            return None;
+        };
+        let mut rows = commit.changes.iter().filter_map(|change| change.row.as_ref());
+        let (verb, step) = rows.find_map(|row| row.outcome())?;
+        (verb.to_owned(), step)
+    };
+    Some(format!("{verb} {} (saga {saga})", steps.get(usize::from(step))?))
+}
+
+const fn of_message(message: &Message) -> (&'static str, StepId) {
+    match *message {
+        Message::Do(request) => ("Do", request.at),
+        Message::Did(step) => ("Did", step),
+        Message::Refused(step) => ("Refused", step),
+        Message::Undo(request) => ("Undo", request.at),
+        Message::Undid(step) => ("Undid", step),
+        Message::Release(request) => ("Release", request.at),
+        Message::Released(step) => ("Released", step),
+    }
+}
+
+fn of_timer(timer: &Timer) -> Option<(String, StepId)> {
+    let (name, call) = match *timer {
+        Timer::Call(rpc::Timer::Timeout(call)) => ("Timeout", call),
+        Timer::Call(rpc::Timer::Retry(call)) => ("Retry", call),
+        Timer::Again(call) => ("Again", call),
+        Timer::Call(_) | Timer::SagaTimeout(_) => return None,
+    };
+    let (kind, step) = decode_call_id(call);
+    Some((format!("{name} of {kind:?}"), step))
+}
