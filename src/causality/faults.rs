@@ -273,7 +273,7 @@ fn message_faults<'r>(run: &'r Run, lasting: &[Fault<'_>]) -> Vec<Fault<'r>> {
         }
     }
 
-    let has_delays = has_effect(FaultClass::Delay) || run.details().is_scripted;
+    let has_delays = has_effect(FaultClass::Delay) || run.details().has_scripted_messages;
     for decision in run.decisions.iter().filter(|_| has_delays) {
         if let RandomDecision::Message(sent, _, DeliveryOutcome::Takes(latencies)) = decision
             && let Some(&latency) = latencies.last().filter(|latency| LONG <= **latency)

@@ -4,6 +4,7 @@
 //!   witness ──▶ the cited facts and calls ──▶ their subjects, such as a transaction or a write
 //!      ├─▶ `roots`           the progress of those subjects, and where it stopped
 //!      ├─▶ `dependencies`    the messages, timers and earlier values behind each step
+//!      ├─▶ `losses`          the dropped messages behind a timeout or a gap in a stream
 //!      └─▶ `interruptions`   the faults and omitted steps that hit them
 //! ```
 //!
@@ -13,6 +14,7 @@
 
 mod dependencies;
 mod interruptions;
+mod losses;
 mod request;
 pub(crate) mod responses;
 mod roots;
@@ -93,6 +95,12 @@ impl<'a> ProtocolGraph<'a> {
         }
         graph.subjects = graph.cited_subjects();
         graph
+    }
+
+    /// Returns the time after which no fault can be a cause. Only an invariant is sure to cite the
+    /// moment of its violation.
+    pub(crate) const fn last_cause_at(&self) -> Time {
+        if self.is_invariant && !self.is_waiting { self.horizon } else { Time::MAX }
     }
 
     pub(crate) fn slice(&self) -> Slice {

@@ -9,7 +9,7 @@ use crate::{
     checkers::{CheckResult, Citation, Witness, check_result},
     engine::{api::engine_error::is_engine_error, sim::progress::is_hang},
     report::prelude::*,
-    scenario::run::{PANIC, is_program_failure},
+    scenario::run::{LATER_PANIC, PANIC, is_program_failure},
 };
 
 /// The maximum width of a handler's description.
@@ -39,6 +39,11 @@ fn with_short_location(message: &str) -> String {
         Some((_, in_crate)) => format!("panicked at {in_crate}{rest}"),
         None => message.to_owned(),
     }
+}
+
+/// Returns a message without the later panic of a destructor, if it has one.
+pub(super) fn first_panic(message: &str) -> &str {
+    message.split_once(LATER_PANIC).map_or(message, |(first, _)| first)
 }
 
 /// Returns the name under which people see a result. JSON and fingerprints have the property `panic`

@@ -50,7 +50,10 @@ pub use super::failure_summary::{
     how_decision_was_learned as learned,
 };
 
-use super::{panic::shown_name, text::sanitize};
+use super::{
+    panic::{first_panic, shown_name},
+    text::sanitize,
+};
 use crate::{
     base::{ids::Seed, symbol::Symbol},
     causality::{
@@ -112,6 +115,8 @@ pub(crate) struct Draft {
     room: &'static [usize],
     keys: Vec<Key>,
     circumstances: Circumstances,
+    /// A later fault is certainly no cause.
+    last_cause_at: Time,
 }
 
 /// Runs a seed with the full recording that a story needs. Returns `None` if the run is too long for
@@ -167,7 +172,14 @@ impl Draft {
             let candidates = SystemSlice { graph, slice: &slice, wording, witness }.candidates();
             let keys = graph.key.iter().map(|(name, it)| Key::new(name.as_str(), &it.to_string()));
             let circumstances = Circumstances::of(graph, &slice);
-            return Self { slice, candidates, room: &ROOM, keys: keys.collect(), circumstances };
+            return Self {
+                slice,
+                candidates,
+                room: &ROOM,
+                keys: keys.collect(),
+                circumstances,
+                last_cause_at: Time::MAX,
+            };
         }
 
         let graph = &ProtocolGraph::of(run, faults, property, witness);
@@ -175,7 +187,14 @@ impl Draft {
         let candidates = ProtocolSlice::new(graph, &slice, wording, property).candidates();
         let room = if graph.follows_states() { &STATE_ROOM[..] } else { &ROOM };
         let circumstances = Circumstances::with_symptom(graph.symptom(&slice));
-        Self { slice, candidates, room, keys: Vec::new(), circumstances }
+        Self {
+            slice,
+            candidates,
+            room,
+            keys: Vec::new(),
+            circumstances,
+            last_cause_at: graph.last_cause_at(),
+        }
     }
 }
 
@@ -222,24 +241,30 @@ impl Story {
             });
         }
 
-        let Selected { mut told, untold } = selection::select(run, draft.candidates, draft.room);
+        let Selected { mut told, mut untold } =
+            selection::select(run, draft.candidates, draft.room);
         let wording = Wording::of(run, &faults);
         let is_scripted = run.details().is_scripted;
         match wanted {
             Faults::Except(unneeded) => told.extend(needed::faults(&wording, &told, unneeded)),
             Faults::Nearby if is_scripted => told.extend(needed::faults(&wording, &told, &[])),
-            Faults::Nearby => told.extend(needed::few_faults(&wording, &told)),
+            Faults::Nearby => {
+                let faults = needed::few_faults(&wording, &told).into_iter();
+                told.extend(faults.filter(|fault| fault.step.at <= draft.last_cause_at));
+            }
         }
         if is_scripted {
             told.extend(needed::requests(&wording, &told));
         }
         let file_crash = storage::add_steps(&wording, witness, &mut told);
-        let steps = selection::merge(run, &selection::in_order(told));
+        let told = selection::make_room(run, told, &mut untold);
+        let steps = selection::merge(run, &told);
         assert!(steps.is_sorted_by_key(|step| step.at), "a story is in the order of time");
 
         // An exception's traceback follows its first line.
         let summary = witness.sentence.lines().next().filter(|_| raised(run).is_some());
-        let violation = sanitize(&summary.unwrap_or(&witness.sentence).replace('\n', " "));
+        let violation =
+            sanitize(&summary.unwrap_or(first_panic(&witness.sentence)).replace('\n', " "));
         let name = shown_name(result);
         Some(Self { property, name, violation, steps, untold, keys: draft.keys, setup, file_crash })
     }

@@ -87,7 +87,7 @@ fn citations(status: &InvariantStatus, changes: &[StateChange]) -> Vec<Citation>
             let citation = invariants::citation(cited);
             match change.filter(|_| cited.client_step.is_none()) {
                 Some(change) => {
-                    let says = format!("changed {}", FieldChange::join(&change.fields));
+                    let says = format!("changed its state: {}", FieldChange::join(&change.fields));
                     Citation { says, ..citation }
                 }
                 None => citation,

@@ -389,7 +389,6 @@ impl Runner<'_> {
             details.violated_without_choices =
                 self.plan.violated_without_choices(&self.setup, seed, self.simulation.as_ref());
         }
-        details.is_scripted = self.plan.setup.script.otherwise == ScriptFallback::Calm;
         self.build_run(seed, (end, waiting, results), signals.unwrap_or_default(), details)
     }
 
@@ -414,9 +413,11 @@ impl Runner<'_> {
         seed: Seed,
         (end, waiting, results): RunOutput,
         signals: Vec<Signal>,
-        details: RunDetails,
+        mut details: RunDetails,
     ) -> Run {
         let plan = self.plan;
+        details.is_scripted = plan.setup.script.otherwise == ScriptFallback::Calm;
+        details.has_scripted_messages = details.is_scripted || plan.setup.script.has_messages();
         let mut counters = self.simulation.counters().clone();
         counters.record_mut().details = Some(Arc::new(details));
         Run {

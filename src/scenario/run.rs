@@ -72,7 +72,7 @@ pub struct Run {
 pub(crate) const PANIC: &str = "panic";
 
 /// Separates the message of a panic from that of a later one, which a destructor has caught.
-pub(crate) const LATER_PANIC: &str = "\nwhile it unwound, a destructor ";
+pub(crate) const LATER_PANIC: &str = "\nnote: afterwards, a destructor ";
 
 /// Returns whether a result reports a failure of the user's program, such as an exception.
 pub(crate) fn is_program_failure(result: &CheckResult) -> bool {

@@ -45,6 +45,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("playground/edit", "", "edits a scenario's text"),
     ("playground/run", "summary", "reads a scenario's comment"),
     ("report/charts/frame", "", "quotes CSV"),
+    ("report/panic", "first_panic", "a panic has only its message"),
     ("report/panic", "with_short_location", "a panic has only its message"),
     ("report/panic", "without_traceback", "a panic has only its message"),
     ("report/screen", "explanation", "a user's checker has only its note"),

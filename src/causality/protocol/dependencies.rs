@@ -32,6 +32,7 @@ impl<'a> ProtocolGraph<'a> {
         let is_cited = path.edge.kind == EdgeKind::Cited;
         match path.edge.to {
             Vertex::Call(index) if is_cited => self.call_edges(index),
+            Vertex::Call(index) => self.partition_of_call(index),
             Vertex::Fact(signal) => self.fact_edges(self.statement(signal), path.edge.kind),
             Vertex::Citation(index) => self.cited_turn_edges(self.witness.citations[index].event),
             Vertex::Turn(input) if is_cited => self.cited_turn_edges(input),
@@ -40,7 +41,11 @@ impl<'a> ProtocolGraph<'a> {
             Vertex::Message(event) if path.edge.kind != EdgeKind::SameSubject => {
                 self.message_edges(self.entry(event))
             }
-            Vertex::Record(event) | Vertex::Omitted(event) => self.turn_edges(event),
+            Vertex::Record(event) => self.turn_edges(event),
+            Vertex::Omitted(event) => {
+                self.turn_edges(event).into_iter().chain(self.crash_that_undid(event)).collect()
+            }
+            Vertex::Note(index) => self.loss_behind_timeout(self.run.record().work[index].event),
             Vertex::Forgotten(signal) | Vertex::Unsynced(signal) => {
                 let crash = self.crash_after(self.statement(signal));
                 Vec::from_iter(crash.map(|(crash, _)| EdgeKind::InterruptedBy.to(crash)))
@@ -142,6 +147,9 @@ impl<'a> ProtocolGraph<'a> {
     fn message_edges(&self, receipt: &TraceEntry) -> Vec<Edge> {
         let mut edges = self.delays(receipt);
         let subjects = self.turns.subjects(receipt.event);
+        if subjects.is_empty() {
+            edges.extend(self.lost_neighbour(receipt));
+        }
         if subjects.is_empty() || self.is_on_subject(receipt.event) {
             edges.extend(self.turn_edges(receipt.cause));
         }

@@ -19,7 +19,6 @@ use crate::{
         faults::{Fault, FaultKind, node_at},
         prelude::*,
     },
-    checkers::Verdict,
     engine::{
         events::facts::Fact,
         faults::{CrashMode, FaultAction, script::RandomDecision},
@@ -168,7 +167,11 @@ impl<'a> ProtocolGraph<'a> {
             match fault.kind {
                 FaultKind::Disk => false,
                 // A check of the final state cites the writes, and not the later crash that lost them.
-                FaultKind::Crash(_) if is_unexplained && self.may_lose_synced_data(fault) => true,
+                FaultKind::Crash(_)
+                    if is_unexplained && !self.is_invariant && self.may_lose_synced_data(fault) =>
+                {
+                    true
+                }
                 _ if is_unexplained && (self.is_waiting || self.run.history.len() <= CALLS_MAX) => {
                     is_earlier
                 }
@@ -272,19 +275,23 @@ impl<'a> ProtocolGraph<'a> {
         entries.filter(move |it| it.who == record.who && events.contains(&it.event))
     }
 
+    /// Returns the crash that has lost a record of the turn of an event.
+    pub(super) fn crash_that_undid(&self, event: EventId) -> Option<Edge> {
+        let input = self.turns.input(event)?;
+        let mut later = self.faults.at(NodeId(input.who.0), input.at..=self.horizon);
+        let (vertex, crash) = later.find(|(_, it)| it.is_crash() && event < it.entry.event)?;
+        let mut lost = self.run.details().lost_in(crash.entry.event).iter();
+        lost.any(|record| self.turns.input(record.written) == Some(input))
+            .then(|| EdgeKind::InterruptedBy.to(vertex))
+    }
+
     /// Returns an edge to one skip of each omitted step.
     fn omitted_steps(&self) -> Vec<Edge> {
         let mut edges = Vec::new();
-        for (label, step) in (0..).zip(self.run.catalog.steps) {
+        for (label, _) in (0..).zip(self.run.catalog.steps) {
             let skips = omitted(self.run).filter(|it| it.label == label && it.at <= self.horizon);
             let Some(skip) = skips.min_by_key(|skip| self.rank_of(skip)) else { continue };
-            let is_guard = (self.run.judgements.iter())
-                .any(|it| it.property == step.guards && matches!(it.verdict, Verdict::Violated(_)));
-            let kind = match is_guard || self.is_on_subject(skip.event) {
-                true => EdgeKind::ProgramOrder,
-                false => EdgeKind::SharedState,
-            };
-            edges.push(kind.to(Vertex::Omitted(skip.event)));
+            edges.push(EdgeKind::ProgramOrder.to(Vertex::Omitted(skip.event)));
         }
         edges
     }

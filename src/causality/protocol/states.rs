@@ -135,6 +135,7 @@ impl<'a> ProtocolGraph<'a> {
             _ => {
                 edges.extend(self.sender_of(input));
                 edges.extend(self.delays(input));
+                edges.extend(self.lost_neighbour(input));
             }
         }
         edges.extend(self.restart_before(node, input.event));
@@ -246,7 +247,8 @@ impl<'a> ProtocolGraph<'a> {
             .find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))
     }
 
-    /// Iterates over the changes of a node before an event, the latest first.
+    /// Iterates over the changes of a node before an event, the latest first. Those of its first boot
+    /// are the same in every run, and explain nothing.
     fn changes_before(
         &self,
         node: NodeId,
@@ -256,7 +258,15 @@ impl<'a> ProtocolGraph<'a> {
         let earlier = &changes[..changes.partition_point(|change| change.input < event)];
         let is_turn =
             |change: &StateChange| self.turn_of(change.input) == Some(Vertex::Turn(change.input));
-        earlier.iter().rev().filter(move |change| change.node == node && is_turn(change))
+        earlier.iter().rev().filter(move |change| {
+            change.node == node && is_turn(change) && !self.is_first_boot(change.input)
+        })
+    }
+
+    pub(crate) fn is_first_boot(&self, input: EventId) -> bool {
+        let entry = self.entry(input);
+        entry.kind == TraceKind::Boot
+            && self.faults.crash_before(NodeId(entry.who.0), input).is_none()
     }
 
     /// Returns whether a node has changed only a few times between two events.

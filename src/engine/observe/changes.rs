@@ -62,6 +62,15 @@ impl ChangeRecorder {
     pub(crate) fn new(nodes: usize, events: RangeInclusive<EventId>) -> Self {
         Self { events, latest: vec![None; nodes], changes: Changes::default() }
     }
+
+    /// Returns whether it records the first boots, which are compared with the initial states.
+    pub(crate) fn records_start(&self) -> bool {
+        *self.events.start() == EventId(0)
+    }
+
+    pub(crate) fn set_initial(&mut self, node: NodeId, state: &dyn Debug) {
+        self.latest[usize::from(node.0)] = Some(marked(state));
+    }
 }
 
 impl Core {

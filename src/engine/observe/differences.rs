@@ -49,9 +49,27 @@ enum Edit {
 }
 
 impl FieldChange {
-    /// Formats changes as `promised 21 → 13, log lost [9]`.
+    /// Formats changes as `log lost [9], state (epoch 1 → 2, leader b1 → b2)`.
     pub(crate) fn join<'a>(changes: impl IntoIterator<Item = &'a Self>) -> String {
-        changes.into_iter().map(Self::to_string).collect::<Vec<_>>().join(", ")
+        let changes: Vec<&Self> = changes.into_iter().collect();
+        let mut texts = Vec::new();
+        for group in
+            changes.chunk_by(|one, next| one.parent().is_some() && one.parent() == next.parent())
+        {
+            match (group, group[0].parent()) {
+                ([_, _, ..], Some(parent)) => {
+                    let members = group.iter().map(|it| it.to_string().split_off(parent.len() + 1));
+                    texts.push(format!("{parent} ({})", members.collect::<Vec<_>>().join(", ")));
+                }
+                _ => texts.push(group[0].to_string()),
+            }
+        }
+        texts.join(", ")
+    }
+
+    /// Returns the path of the struct that has the changed field.
+    fn parent(&self) -> Option<&str> {
+        self.path.rsplit_once('.').filter(|_| !self.path.ends_with(']')).map(|(parent, _)| parent)
     }
 
     pub(crate) const fn is_truncation(&self) -> bool {
@@ -312,8 +330,11 @@ impl Comparison<'_> {
     }
 
     fn replace(&mut self, at: &Location, before: &str, after: &str) {
-        let (before, after) = shorten(&readable(before, self.nodes), &readable(after, self.nodes));
-        self.push(at, Edit::Replaced { before, after });
+        let (before, after) = (readable(before, self.nodes), readable(after, self.nodes));
+        if before != after {
+            let (before, after) = shorten(&before, &after);
+            self.push(at, Edit::Replaced { before, after });
+        }
     }
 
     fn push(&mut self, at: &Location, edit: Edit) {
@@ -368,6 +389,7 @@ mod tests {
             ),
             ("N { a: {} }", "N { a: {1, 2} }", "a {} → {1, 2}"),
             ("N { a: Voted(1) }", "N { a: Voted(2) }", "a Voted(1) → Voted(2)"),
+            ("N { s: S { a: 1, b: 1 } }", "N { s: S { a: 2, b: 3 } }", "s (a 1 → 2, b 1 → 3)"),
             ("N", "N { key_1: 5 }", "key 1 none → 5"),
             (
                 "Follower { term: 1, leader: None }",

@@ -506,7 +506,13 @@ impl<P: Protocol> Simulation for World<P> {
         if let Some(monitor) = &mut self.core.payloads.monitor {
             monitor.checks.repeats_run = true;
         }
-        self.core.changes = Some(Box::new(ChangeRecorder::new(self.states.len(), events)));
+        let mut recorder = ChangeRecorder::new(self.states.len(), events);
+        if recorder.records_start() {
+            for node in (0..self.states.len() as u16).map(NodeId) {
+                recorder.set_initial(node, &P::new(&self.config, node));
+            }
+        }
+        self.core.changes = Some(Box::new(recorder));
         self.core.start_watching();
     }
     fn take_changes(&mut self) -> Changes {

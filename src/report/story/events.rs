@@ -63,6 +63,10 @@ impl<'a> Wording<'a> {
         name.unwrap_or_else(|| request.to_string())
     }
 
+    pub(super) fn operation_text(&self, call: &HistoryEntry) -> String {
+        self.operations.format_request(call)
+    }
+
     /// Describes a request, followed by its name.
     pub(super) fn request_text(&self, call: &HistoryEntry) -> String {
         format!("{} ({})", self.operations.format_request(call), self.request_name(call.op))

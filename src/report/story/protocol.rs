@@ -23,6 +23,7 @@ use crate::{
             subjects::{Subject, changed_key},
             turns::Statement,
         },
+        trace::{index_of, requests_at},
     },
     checkers::Citation,
     engine::events::facts::{Decision, Fact},
@@ -79,16 +80,12 @@ impl<'a> ProtocolSlice<'a> {
                 if fault.is_crash() && graph.is_on_subject(fault.entry.cause) {
                     candidate.step.inputs = self.input_marks(fault.entry.event);
                 }
-                if fault.kind == FaultKind::Duplicate && graph.has_effect(fault.entry) {
-                    let receiver = run.catalog.endpoint(fault.entry.who);
-                    candidate.step.text += &format!(", and {receiver} acted on the copy");
+                if fault.kind == FaultKind::Duplicate {
+                    candidate.step.text += &self.effect_of_copy(fault.entry);
+                } else if !candidate.step.is_lasting_fault() {
+                    candidate = self.with_request(candidate, fault.entry);
                 }
-                let is_of_message = !candidate.step.is_lasting_fault();
-                return Some(if is_of_message {
-                    self.with_request(candidate, fault.entry)
-                } else {
-                    candidate
-                });
+                return Some(candidate);
             }
             Vertex::Drift(node, drift) => {
                 let pace = if drift.as_parts() < 0 { "slow" } else { "fast" };
@@ -230,7 +227,7 @@ impl<'a> ProtocolSlice<'a> {
         let shape = ArrowStyle::Message.between(receipt.peer, receipt.who);
         let content = self.content(receipt);
         let sent_at = turns.send(receipt).unwrap_or(receipt).at;
-        let mark = if self.graph.is_repeated(receipt) {
+        let mark = if self.graph.is_repeated(receipt) || self.is_redelivered(receipt) {
             shape.mark(receipt.at, &format!("{content} again"))
         } else if turns.is_late(receipt) {
             shape.mark(receipt.at, &format!("{content}, sent at {}", sent_at.as_seconds_text(3)))
@@ -252,10 +249,10 @@ impl<'a> ProtocolSlice<'a> {
         let [receiver, sender] = [receipt.who, receipt.peer].map(|it| run.catalog.endpoint(it));
         let arrival = format!("{receiver} received {}", self.content(receipt));
         let sent_at = send.at.as_seconds_text(3);
-        let unusual = if graph.is_repeated(receipt) {
-            if self.has_fault_of(receipt) {
-                return None;
-            }
+        if graph.is_repeated(receipt) && self.has_fault_of(receipt) {
+            return None;
+        }
+        let unusual = if graph.is_repeated(receipt) || self.is_redelivered(receipt) {
             Some(format!("{arrival} from {sender} again"))
         } else {
             (graph.turns.is_late(receipt))
@@ -288,6 +285,40 @@ impl<'a> ProtocolSlice<'a> {
         let text = form.sentence(run, std::slice::from_ref(&mark));
         let step = Step::new(node_at(run, receipt.peer), &text, mark).in_event(end.event);
         Some(Candidate::on(path, step).in_form(form).implied_if(is_implied))
+    }
+
+    /// Returns a clause about what the receiver of a duplicate did with it, or nothing.
+    fn effect_of_copy(&self, receipt: &TraceEntry) -> String {
+        let receiver = self.graph.run.catalog.endpoint(receipt.who);
+        let steps = self.graph.turns.steps(receipt.event);
+        if steps.iter().any(|step| matches!(step, Vertex::Record(_))) {
+            format!(", and {receiver} logged the copy too")
+        } else if self.graph.has_effect(receipt) {
+            format!(", and {receiver} acted on the copy")
+        } else {
+            String::new()
+        }
+    }
+
+    /// Returns whether another message has already brought the same content, as a broker's does if it
+    /// has stored an event twice. The two differ only in what their caption omits.
+    fn is_redelivered(&self, receipt: &TraceEntry) -> bool {
+        let run = self.graph.run;
+        let caption = run.details().caption(receipt.event);
+        let names_request =
+            index_of(run, receipt.event).is_some_and(|it| !requests_at(run, it).is_empty());
+        let mut earlier = run.entries.iter().take_while(|entry| entry.event < receipt.event);
+        caption.is_some()
+            && names_request
+            && earlier.any(|entry| {
+                (entry.kind, entry.who, entry.peer) == (receipt.kind, receipt.who, receipt.peer)
+                    && entry.text != receipt.text
+                    && run
+                        .details()
+                        .caption(entry.event)
+                        .zip(caption)
+                        .is_some_and(|(earlier, own)| earlier.contains(own))
+            })
     }
 
     /// Returns whether the slice has the fault that duplicated a message.

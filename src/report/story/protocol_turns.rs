@@ -25,19 +25,24 @@ use crate::{
 };
 use std::cmp::Reverse;
 
-/// The numbers of changed fields, of synced records and of reads that a step lists.
-const FIELDS_MAX: usize = 4;
+/// The numbers of synced records and of reads that a step lists.
 const RECORDS_MAX: usize = 2;
 const READS_MAX: usize = 3;
 /// Changes with more characters may be clipped on a screen.
-const CHANGES_CHARS_MAX: usize = 100;
+const CHANGES_CHARS_MAX: usize = 110;
+const RECORD_CHARS_MAX: usize = 32;
 /// A story almost always has room for the steps up to this distance.
 const NEAR_DISTANCE: u32 = 2;
 
 impl ProtocolSlice<'_> {
-    /// Returns `None` for a first boot that sends nothing. Only a cited turn lists its timers.
+    /// Returns `None` for a first boot that sends nothing and is not cited. Only a cited turn lists its timers.
     pub(super) fn turn(&self, path: &Path, input: &TraceEntry) -> Option<Candidate> {
         let run = self.graph.run;
+        let is_cited = path.edge.kind == EdgeKind::Cited;
+        if self.graph.is_first_boot(input.event) && !is_cited && self.sends(input).next().is_none()
+        {
+            return None;
+        }
         let occasion = self.occasion(input);
         let (summary, predicate) = if self.graph.last_input == Some(input.event) {
             let (reads, ending) = (self.last_reads(), self.ending());
@@ -45,7 +50,7 @@ impl ProtocolSlice<'_> {
         } else {
             let mut details = self.turn_details(input);
             let is_boot = input.kind == TraceKind::Boot;
-            if path.edge.kind == EdgeKind::Cited && !is_boot {
+            if is_cited && !is_boot {
                 details.extend(self.timers_set_by(input));
             }
             let reads = self.recovered_files(input);
@@ -54,7 +59,6 @@ impl ProtocolSlice<'_> {
                     (summary.clone(), format!("{occasion}{reads}: {summary}"))
                 }
                 (_, false) => ("no change".to_owned(), format!("{occasion}: no change")),
-                (_, true) if self.crash_before(input).is_none() => return None,
                 (_, true) => (String::new(), format!("{occasion}{reads}")),
             }
         };
@@ -168,7 +172,7 @@ impl ProtocolSlice<'_> {
         let mut details = Vec::from_iter(self.describe_changes(input));
 
         let synced = effects.iter().filter(|effect| effect.kind == TraceKind::Force);
-        let mut records: Vec<String> = synced.map(|record| payload_text(run, record)).collect();
+        let mut records: Vec<String> = synced.map(|record| self.record_text(record)).collect();
         if RECORDS_MAX < records.len() {
             let others = records.split_off(RECORDS_MAX).len();
             records.push(format!("{others} more"));
@@ -198,6 +202,15 @@ impl ProtocolSlice<'_> {
         details
     }
 
+    /// Describes a synced record. The changes before it already have the content of a long one.
+    fn record_text(&self, record: &TraceEntry) -> String {
+        let run = self.graph.run;
+        match payload_text(run, record) {
+            text if text.len() <= RECORD_CHARS_MAX => text,
+            _ => run.catalog.records.name(record.label).to_string(),
+        }
+    }
+
     /// If the changes are too long, truncations come first, and then the fields that most cited turns
     /// change. The invariant is likeliest to depend on these.
     fn describe_changes(&self, input: &TraceEntry) -> Option<String> {
@@ -210,8 +223,15 @@ impl ProtocolSlice<'_> {
         ranked.order_by_key(|(index, change)| {
             (!change.is_truncation(), Reverse(self.citations_of(&change.field)), *index)
         });
-        let count = if ranked.len() <= FIELDS_MAX + 1 { ranked.len() } else { FIELDS_MAX };
-        let listed = FieldChange::join(ranked[..count].iter().map(|(_, change)| *change));
+        let mut listed = String::new();
+        let mut count = 0;
+        while count < ranked.len() {
+            let longer = FieldChange::join(ranked[..=count].iter().map(|(_, change)| *change));
+            if 0 < count && CHANGES_CHARS_MAX < longer.len() {
+                break;
+            }
+            (listed, count) = (longer, count + 1);
+        }
         Some(match ranked.len() - count {
             0 => listed,
             others => format!("{listed} and {others} more"),
@@ -232,11 +252,7 @@ impl ProtocolSlice<'_> {
         let is_own = node_at(run, input.peer).is_none() && run.operation(input) == request;
         match run.history.iter().find(|call| Some(call.op) == request).filter(|_| !is_own) {
             Some(call) => {
-                format!(
-                    "answered that {}, for the request {}",
-                    reply.text,
-                    self.wording.request_text(call)
-                )
+                format!("answered that {} ({})", reply.text, self.wording.operation_text(call))
             }
             None => format!("answered that {}", reply.text),
         }

@@ -74,10 +74,17 @@ pub(super) fn add_requests(
         step.inputs.extend(request.arrow.clone());
         if !std::mem::replace(&mut is_named, true) {
             let offset = request.offset.unwrap_or(step.text.len());
-            let name = run.catalog.messages.name(receipt.label);
-            step.text.insert_str(offset, &format!(", in response to {name}"));
+            step.text.insert_str(offset, &format!(", in response to {}", name(run, receipt)));
         }
     }
+}
+
+/// Names a request by its type, since the response has its details. A caption that hides the type, as
+/// that of a broker's batch does, takes its place.
+fn name(run: &Run, request: &TraceEntry) -> String {
+    let label = run.catalog.messages.name(request.label).to_string();
+    let caption = run.details().caption(request.event).filter(|it| !it.starts_with(&label));
+    caption.map_or(label, str::to_owned)
 }
 
 /// Returns whether a step tells a request, or another copy of it.

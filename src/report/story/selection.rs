@@ -20,13 +20,16 @@ use crate::{
     },
     report::{prelude::*, text::sanitize},
 };
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 /// For each distance, the number of steps up to which a story takes one at that distance.
 pub(super) const ROOM: [usize; DISTANCE_MAX as usize + 1] = [14, 14, 14, 12, 9];
 /// The same for a story of handlers, in which no line stands for several nodes.
 pub(super) const STATE_ROOM: [usize; STATE_DISTANCE_MAX as usize + 1] =
     [16, 16, 16, 16, 14, 12, 10, 10];
+/// The length beyond which a story keeps only its faults, its evidence, and the steps up to `NEAR`.
+const STEPS_MAX: usize = 16;
+const NEAR: u32 = 1;
 /// The distance that an ordinary step gains if another line implies it.
 const IMPLIED: u32 = 2;
 /// The numbers of faults of nodes and links, and of different faults of messages.
@@ -197,6 +200,7 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> 
         let rank = (
             step.kind != StepKind::Evidence,
             !step.is_lasting_fault(),
+            step.kind != StepKind::Fault,
             !is_anomaly,
             *form == Form::Sent,
         );
@@ -227,6 +231,27 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> 
         }
     }
     Selected { told: chosen.iter().map(|index| candidates[*index].clone()).collect(), untold }
+}
+
+/// Orders the steps. If those that were added after the selection have made the story too long, it drops
+/// the ordinary steps that are furthest from the witness.
+pub(super) fn make_room(
+    run: &Run,
+    told: Vec<Candidate>,
+    untold: &mut Vec<EventId>,
+) -> Vec<Candidate> {
+    let mut told = in_order(told);
+    while STEPS_MAX < lines(run, told.iter()).len() {
+        // The story of a shrunk run has every request.
+        let ordinary = told.iter().enumerate().filter(|(_, it)| {
+            it.step.kind == StepKind::Action
+                && !(run.details().is_scripted && it.step.operation.is_some())
+        });
+        let furthest = ordinary.min_by_key(|(index, it)| (Reverse(it.distance), *index));
+        let Some((index, _)) = furthest.filter(|(_, it)| NEAR < it.distance) else { break };
+        untold.splice(0..0, told.remove(index).step.event);
+    }
+    told
 }
 
 /// Groups ordered steps into lines. A step joins an earlier line only across steps of other nodes,

@@ -79,6 +79,8 @@ pub(super) fn add_steps(
     }
     if is_users(run) {
         told.extend(recovered_changes(run, &crashes, horizon, told));
+        // The sync that failed says more than the earlier injection of its failure.
+        told.retain(|it| !is_armed_sync_failure(run, it));
         told.extend(disk_faults(wording, told, horizon));
     }
     main
@@ -86,6 +88,13 @@ pub(super) fn add_steps(
 
 fn is_users(run: &Run) -> bool {
     run.catalog.is_users || run.catalog.runs_program
+}
+
+fn is_armed_sync_failure(run: &Run, candidate: &Candidate) -> bool {
+    let entry = candidate.step.event.and_then(|event| run.entry(event));
+    let rule = entry.filter(|it| it.kind == TraceKind::Disturb).and_then(|it| run.fault_rule(it));
+    !run.details().is_scripted
+        && rule.and_then(RuleReport::fault_class) == Some(FaultClass::FailForce)
 }
 
 fn is_told(told: &[Candidate], fault: EventId) -> bool {
@@ -179,7 +188,10 @@ fn last_discard(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
         (entry.kind, entry.who) == (TraceKind::Boot, crash.who) && entry.event < crash.event
     })?;
     let since_boot = changes_before(run, crash).take_while(|(entry, _)| boot.event < entry.event);
-    let mut discards = since_boot.filter(|(_, change)| change.discards());
+    let mut discards = since_boot.filter(|(_, change)| {
+        // A built-in protocol renames only a file that replaces an older version of itself.
+        change.discards() && (is_users(run) || !matches!(change, FileChange::Rename(..)))
+    });
     let (entry, last) = discards.next()?;
     let is_removal = |change: &FileChange| matches!(change, FileChange::Remove(_));
     let together = discards

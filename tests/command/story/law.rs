@@ -102,6 +102,27 @@ impl Case {
     }
 }
 
+impl Failure<'_> {
+    /// Returns each line of the trace with its time, which has the form that it has in a story.
+    fn trace(&self, flags: &[String]) -> Vec<(String, String)> {
+        let command = [&words("run --trace")[..], flags].concat();
+        let trace = self.case.call(self.program, &command, Some(self.seed));
+        let mut lines = Vec::new();
+        let mut time = String::new();
+        for line in trace.lines().skip(1).take_while(|line| !line.is_empty()) {
+            // A line that stands for repetitions ends with the time of the last.
+            let folded = line.split_once("above ×").and_then(|(_, rest)| rest.split_once("until "));
+            let timed = folded.map_or(line, |(_, until)| until);
+            // The trace has more digits where they tell two events apart.
+            if timed.starts_with(|letter: char| letter.is_ascii_digit()) {
+                time = format!("{}s", &timed[..timed.find('.').unwrap() + 4]);
+            }
+            lines.push((time.clone(), line.to_owned()));
+        }
+        lines
+    }
+}
+
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }

@@ -87,6 +87,8 @@ pub(crate) struct RunDetails {
     pub(crate) broken_assumption: Option<&'static str>,
     /// Whether a script leaves nothing to chance, as that of a shrunk run does.
     pub(crate) is_scripted: bool,
+    /// Whether a script decides the latency of some messages.
+    pub(crate) has_scripted_messages: bool,
     /// The properties that a rerun without the random choices of its databases also violates.
     pub(crate) violated_without_choices: Vec<&'static str>,
 }

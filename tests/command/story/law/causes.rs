@@ -18,13 +18,14 @@ const SHRINK_BUDGET: u64 = 1_000;
 
 const CRASH: &[&str] = &["crashed", "crashes", "was restored", "was wiped"];
 const LOSS: &[&str] = &["was lost", "message faults"];
-const DUPLICATE: &[&str] = &[" again", " twice", "message faults"];
+const DUPLICATE: &[&str] = &["arrived again", "received… again", "message faults"];
 const DELAY: &[&str] =
     &[" took ", "sent at", "had not yet received", "during the run", "message faults", "slow link"];
 const CLOCK: &[&str] = &["clock"];
 const DISK: &[&str] = &["disk", "sync failure", "failed a sync"];
 
 /// A part of the name of a fault class or of a setting, and the words of a step that shows it.
+/// `…` stands for any text.
 const WORDS: [(&str, &[&str]); 22] = [
     ("crash", CRASH),
     ("wipe", CRASH),
@@ -58,7 +59,7 @@ pub(super) fn check(failure: &Failure<'_>, why: &Value, outcome: &mut Outcome) {
     let shrunk = OnceCell::new();
     for cause in list(&why["causes"]).iter().filter(|cause| is_confirmed(cause)) {
         outcome.causes += 1;
-        if is_shown(failure, &failure.story, cause) {
+        if is_shown(failure, &failure.story, cause) && is_shown_at_its_time(failure, cause) {
             continue;
         }
         match excuse(failure, cause, &shrunk) {
@@ -86,9 +87,49 @@ fn is_shown(failure: &Failure<'_>, story: &[String], cause: &Value) -> bool {
         let words = words_of(failure, text(&set[0]), change);
         let node = node_of(change).filter(|_| list(&cause["sets"]).len() == 1);
         story.iter().any(|step| {
-            words.iter().any(|word| step.contains(word)) && node.is_none_or(|it| step.contains(it))
+            words.iter().any(|word| matches(step, word)) && node.is_none_or(|it| step.contains(it))
         })
     })
+}
+
+fn matches(step: &str, pattern: &str) -> bool {
+    let (start, end) = pattern.split_once('…').unwrap_or((pattern, ""));
+    step.split_once(start).is_some_and(|(_, rest)| rest.contains(end))
+}
+
+/// Returns whether the story has a fault at the time of a rule's only crash, pause or partition. That is
+/// the first such line of the trace that a run without the rule lacks. Other causes have no known time.
+fn is_shown_at_its_time(failure: &Failure<'_>, cause: &Value) -> bool {
+    let [set] = list(&cause["sets"]) else { return true };
+    let id = text(&set[0]).strip_prefix("faults.").unwrap_or_default();
+    let rule = &failure.run["counters"]["faults"][id];
+    let symbol = match text(&rule["class"]) {
+        _ if rule["fired"] != 1 => return true,
+        "crash" => '✖',
+        "pause" => '‖',
+        "cut" => '≠',
+        _ => return true,
+    };
+    let times = |flags: &[String]| -> Vec<String> {
+        let lines = failure.trace(flags).into_iter().filter(|(_, line)| line.contains(symbol));
+        lines.map(|(time, _)| time).collect()
+    };
+    let others = times(&removal(cause));
+    let Some(time) = times(&[]).into_iter().find(|time| !others.contains(time)) else {
+        return true;
+    };
+    let mut faults = failure.story.iter().filter(|step| step.contains('✖'));
+    faults.any(|step| {
+        let is_series = step.contains(" times, until ") || step.contains(", the last at ");
+        step.starts_with(&time) || is_series
+    })
+}
+
+/// Returns the flags that remove a cause.
+fn removal(cause: &Value) -> Vec<String> {
+    let sets =
+        list(&cause["sets"]).iter().map(|set| format!("{}={}", text(&set[0]), text(&set[1])));
+    set_flags(&sets.collect::<Vec<_>>())
 }
 
 /// Returns the node of a change such as `without the crash of p1 (fault …)`.
@@ -136,10 +177,6 @@ fn shrunk_story(failure: &Failure<'_>) -> Vec<String> {
 }
 
 fn has_similar_rate(failure: &Failure<'_>, cause: &Value) -> bool {
-    let sets =
-        list(&cause["sets"]).iter().map(|set| format!("{}={}", text(&set[0]), text(&set[1])));
-    let without = set_flags(&sets.collect::<Vec<_>>());
-
     let mut seeds = FAILURES_MIN * 2;
     let mut unchanged = count_failures(failure, seeds, &[]);
     while unchanged < FAILURES_MIN && seeds < SEEDS_MAX {
@@ -147,7 +184,7 @@ fn has_similar_rate(failure: &Failure<'_>, cause: &Value) -> bool {
         unchanged = count_failures(failure, seeds, &[]);
     }
     // A cause of most failures leaves far fewer. Half allows for chance in samples of this size.
-    let remaining = count_failures(failure, seeds, &without);
+    let remaining = count_failures(failure, seeds, &removal(cause));
     FAILURES_MIN <= unchanged && unchanged <= remaining * 2
 }
 

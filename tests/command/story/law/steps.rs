@@ -5,7 +5,6 @@
 //! ```
 
 use super::{Failure, list, text};
-use crate::guards::law::words;
 
 /// The responses of the core protocols and of those in `tests/protocols`, each with its requests.
 const RESPONSES: [(&str, &[&str]); 12] = [
@@ -51,9 +50,8 @@ pub(super) fn missing_changes(failure: &Failure<'_>) -> Vec<String> {
 
     let citations = list(&failure.witness["citations"]).iter();
     let changes: Vec<_> =
-        citations.filter(|it| text(&it["says"]).starts_with("changed ")).collect();
-    // Only an invariant's witness has no fact to cite, and so describes the fields.
-    if !changes.iter().any(|it| shows_change(&format!(": {}", text(&it["says"])))) {
+        citations.filter(|it| text(&it["says"]).starts_with("changed its state")).collect();
+    if changes.is_empty() {
         return missing;
     }
     for citation in changes {
@@ -90,8 +88,7 @@ pub(super) fn missing_file_changes(failure: &Failure<'_>) -> Vec<String> {
     if failure.case.recovered_files.is_empty() {
         return missing;
     }
-    let trace = failure.case.call(failure.program, &words("run --trace"), Some(failure.seed));
-    let changes = changes_before_recovery(&trace, failure);
+    let changes = changes_before_recovery(failure);
     for file in failure.case.recovered_files {
         let written = format!(" bytes to {file} at ");
         let replaced = format!(" to {file}");
@@ -128,17 +125,12 @@ fn has_file_step(story: &[String], time: &str, file: &str) -> bool {
 }
 
 /// Returns the time and the text of each line of a trace up to the last crash that the story tells.
-fn changes_before_recovery(trace: &str, failure: &Failure<'_>) -> Vec<(String, String)> {
+fn changes_before_recovery(failure: &Failure<'_>) -> Vec<(String, String)> {
     let mut crashes = failure.story.iter().filter(|step| step.contains(" crashed"));
     let last_crash = crashes.next_back().map_or("", |step| parts(step).0);
     let mut lines = Vec::new();
     let mut length = 0;
-    let mut time = String::new();
-    for line in trace.lines().skip(1).take_while(|line| !line.is_empty()) {
-        // The trace has more digits where they tell two events apart.
-        if line.starts_with(|letter: char| letter.is_ascii_digit()) {
-            time = format!("{}s", &line[..line.find('.').unwrap() + 4]);
-        }
+    for (time, line) in failure.trace(&[]) {
         let Some((_, event)) = line.split_once(" db  ") else { continue };
         let event = event.split("  ◄").next().unwrap();
         lines.push((time.clone(), event.to_owned()));
@@ -169,7 +161,8 @@ pub(super) fn missing_requests(story: &[String]) -> Vec<String> {
 
         for answer in sentence.split("answered that ").skip(1) {
             let name = format!("({})", answer.split(' ').next().unwrap());
-            if !so_far.iter().any(|step| step.contains(&name)) {
+            let has_request = answer.split(';').next().unwrap().ends_with(')');
+            if !has_request && !so_far.iter().any(|step| step.contains(&name)) {
                 missing.push(format!("request: {name}"));
             }
         }
