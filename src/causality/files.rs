@@ -44,7 +44,21 @@ pub(crate) fn changes_read_after<'a>(
     horizon: EventId,
 ) -> Vec<Changed<'a>> {
     let Some((crash, earlier_crashes)) = crashes.split_last() else { return Vec::new() };
-    let files = run.details().files_read(NodeId(crash.who.0), crash.event..=horizon);
+    let mut files = run.details().files_read(NodeId(crash.who.0), crash.event..=horizon);
+    // A recovery reads no byte of a file that it finds empty.
+    let mut changed = Vec::new();
+    for (_, change) in changes_before(run, crash) {
+        let (FileChange::Write { file, .. } | FileChange::Length { file, .. }) = *change else {
+            continue;
+        };
+        if is_without_effect(change) || changed.contains(&file) {
+            continue;
+        }
+        changed.push(file);
+        if is_reset(change) && !files.contains(&file) {
+            files.push(file);
+        }
+    }
     let mut histories: Vec<_> = files.into_iter().map(|file| history(run, crash, file)).collect();
     histories.order_by_key(|history| history.first().map(|(entry, _)| entry.event));
 
@@ -65,6 +79,10 @@ pub(crate) fn changes_read_after<'a>(
     found
 }
 
+const fn is_without_effect(change: &FileChange) -> bool {
+    matches!(change, FileChange::Length { from, to, .. } if *from == *to)
+}
+
 const fn is_reset(change: &FileChange) -> bool {
     matches!(change, FileChange::Rename(..) | FileChange::Length { to: 0, .. })
 }
@@ -75,7 +93,7 @@ fn history<'a>(run: &'a Run, crash: &'a TraceEntry, mut name: FileName) -> Vec<C
     for (entry, change) in changes_before(run, crash) {
         match *change {
             FileChange::Rename(from, to) if to == name => name = from,
-            FileChange::Length { from, to, .. } if from == to => continue,
+            _ if is_without_effect(change) => continue,
             FileChange::Write { file, .. } | FileChange::Length { file, .. } if file == name => {}
             _ => continue,
         }

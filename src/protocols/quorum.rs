@@ -615,7 +615,8 @@ impl Quorum {
             self.apply(ctx.force(Step::ForceReplica, Record::Kept(key, merged)));
         } else if ctx.is_noting() && merged != *versions {
             ctx.note(|| {
-                Work::remark_on(key, format!("kept the newer {merged:?}, and ignored {versions:?}"))
+                let [kept, ignored] = [&merged, versions].map(captions::with_versions);
+                Work::remark_on(key, format!("kept the newer {kept}, and ignored {ignored}"))
             });
         }
     }

@@ -148,7 +148,7 @@ impl<'a> ProtocolGraph<'a> {
         let mut edges = self.delays(receipt);
         let subjects = self.turns.subjects(receipt.event);
         if subjects.is_empty() {
-            edges.extend(self.lost_neighbour(receipt));
+            edges.extend(self.lost_neighbour(receipt).map(|loss| EdgeKind::MissedWrite.to(loss)));
         }
         if subjects.is_empty() || self.is_on_subject(receipt.event) {
             edges.extend(self.turn_edges(receipt.cause));

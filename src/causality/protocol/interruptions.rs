@@ -97,8 +97,8 @@ impl<'a> ProtocolGraph<'a> {
     /// Returns the faults that hit a node's work on the subjects, which it did at these times.
     fn node_faults(&self, node: NodeId, times: &[Time]) -> Vec<Edge> {
         let work = times[0]..=times[times.len() - 1];
-        // A lone citation is wrong because of what did not follow it.
-        let is_open = self.is_waiting || self.cited.len() == 1;
+        // A lone citation is wrong because of what did not follow it, unless it is an invariant's.
+        let is_open = self.is_waiting || self.cited.len() == 1 && !self.is_invariant;
         let until = if is_open { self.horizon.max(*work.end() + LONG) } else { self.horizon };
 
         let mut edges = Vec::new();
@@ -296,6 +296,12 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
+    fn is_in_cited_turn(&self, event: EventId) -> bool {
+        let turn = |event| self.turns.input(event).map(|input| input.event);
+        let own = turn(event);
+        own.is_some() && self.witness.citations.iter().any(|citation| turn(citation.event) == own)
+    }
+
     fn rank_of(&self, skip: &TraceEntry) -> SkipRank {
         let node = NodeId(skip.who.0);
         let is_at_boot = self.turns.input(skip.event).is_some_and(|it| it.kind == TraceKind::Boot);
@@ -305,6 +311,8 @@ impl<'a> ProtocolGraph<'a> {
         SkipRank {
             is_off_subject: !self.is_on_subject(skip.event),
             is_at_first_boot: is_at_boot && self.faults.crash_before(node, skip.event).is_none(),
+            has_lost_nothing: self.crash_that_undid(skip.event).is_none(),
+            is_in_uncited_turn: !self.is_in_cited_turn(skip.event),
             has_no_crash_after: crash.is_none(),
             time_to_crash: crash.map(|(_, it)| it.entry.at.saturating_since(skip.at)),
             // Without a horizon, later skips are repetitions.
@@ -319,6 +327,8 @@ struct SkipRank {
     is_off_subject: bool,
     /// A node that starts for the first time has nothing to recover.
     is_at_first_boot: bool,
+    has_lost_nothing: bool,
+    is_in_uncited_turn: bool,
     has_no_crash_after: bool,
     /// A crash soon after a skipped write or sync loses what that would have kept.
     time_to_crash: Option<Duration>,

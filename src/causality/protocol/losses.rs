@@ -10,11 +10,13 @@
 //! lost one, or it is the last that its receiver knows of.
 
 use super::{ProtocolGraph, subjects::Subject};
-use crate::causality::{
-    faults::{Fault, FaultKind},
-    prelude::*,
+use crate::{
+    causality::{
+        faults::{Fault, FaultKind},
+        prelude::*,
+    },
+    engine::network::LossReason,
 };
-use crate::engine::network::LossReason;
 
 /// The number of entries on each side of a message that are searched for its neighbours.
 const NEIGHBOURHOOD: usize = 200;
@@ -56,7 +58,7 @@ impl ProtocolGraph<'_> {
     }
 
     /// Returns the loss of a message of the exchange before or after a received one.
-    pub(super) fn lost_neighbour(&self, receipt: &TraceEntry) -> Option<Edge> {
+    pub(super) fn lost_neighbour(&self, receipt: &TraceEntry) -> Option<Vertex> {
         let send = self.turns.send(receipt)?;
         let is_on_link = |entry: &&TraceEntry| {
             [(send.who, send.peer), (send.peer, send.who)].contains(&(entry.who, entry.peer))
@@ -70,6 +72,6 @@ impl ProtocolGraph<'_> {
         let until = later.take(EXCHANGE_SENDS).last().unwrap_or(send).at.min(self.horizon);
 
         let (loss, _) = self.drops(since, until).filter(|(_, it)| is_on_link(&it.entry)).last()?;
-        Some(EdgeKind::MissedWrite.to(loss))
+        Some(loss)
     }
 }

@@ -135,7 +135,8 @@ impl<'a> ProtocolGraph<'a> {
             _ => {
                 edges.extend(self.sender_of(input));
                 edges.extend(self.delays(input));
-                edges.extend(self.lost_neighbour(input));
+                // Any message may be followed here, so such a loss is less likely to matter.
+                edges.extend(self.lost_neighbour(input).map(|loss| EdgeKind::SameSubject.to(loss)));
             }
         }
         edges.extend(self.restart_before(node, input.event));

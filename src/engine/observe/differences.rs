@@ -14,7 +14,7 @@ use super::{
     inspect::split_top_level,
     readable::{literal_length, readable},
 };
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 /// The number of characters that are kept of a value, and of the text around a difference.
 const VALUE_CHARS_MAX: usize = 64;
@@ -250,7 +250,7 @@ impl Comparison<'_> {
             }
             (old, new) => match (old.into_variant(), new.into_variant()) {
                 (Some((name, old)), Some((other, new)))
-                    if !is_short && name != "None" && other != "None" =>
+                    if self.is_split(at, before, after) && name != "None" && other != "None" =>
                 {
                     self.replace(at, name, other);
                     self.compare_fields(at, &old, &new);
@@ -258,6 +258,12 @@ impl Comparison<'_> {
                 _ => self.replace(at, before, after),
             },
         }
+    }
+
+    /// Returns whether a change of a variant is told field by field. That of a node's role always is.
+    fn is_split(&self, at: &Location, before: &str, after: &str) -> bool {
+        let is_long = |value| VALUE_CHARS_MAX < readable(value, self.nodes).len();
+        at.path.is_empty() || is_long(before) || is_long(after)
     }
 
     fn compare_fields(&mut self, at: &Location, old: &[(&str, &str)], new: &[(&str, &str)]) {
@@ -290,19 +296,20 @@ impl Comparison<'_> {
     }
 
     fn compare_keyed(&mut self, at: &Location, old: &[&str], new: &[&str]) {
-        let mut lost = std::collections::BTreeMap::new();
+        let mut lost = BTreeMap::new();
         for entry in old {
             lost.insert(key_of(entry), *entry);
         }
         let mut gained = Vec::new();
         for entry in new {
-            match lost.remove(key_of(entry)).map(split_entry).map(|old| old.zip(split_entry(entry)))
+            let Some(earlier) = lost.remove(key_of(entry)) else {
+                gained.push(*entry);
+                continue;
+            };
+            if let (Some((key, old)), Some((_, new))) = (split_entry(earlier), split_entry(entry))
+                && old != new
             {
-                None => gained.push(*entry),
-                Some(Some(((key, old), (_, new)))) if old != new => {
-                    self.compare(&at.item(&readable(key, self.nodes)), old, new);
-                }
-                Some(_) => {}
+                self.compare(&at.item(&readable(key, self.nodes)), old, new);
             }
         }
         let lost: Vec<&str> =
@@ -316,10 +323,10 @@ impl Comparison<'_> {
 
     /// Formats as many items as fit, and counts the others. Returns `None` if there are none.
     fn listed(&self, items: &[&str], [opening, closing]: [char; 2]) -> Option<String> {
-        let first = readable(items.first()?, self.nodes);
+        let first = self.item_text(items.first()?);
         let mut text = excerpt(&first.chars().collect::<Vec<_>>(), 0);
         for (index, item) in items.iter().enumerate().skip(1) {
-            let item = readable(item, self.nodes);
+            let item = self.item_text(item);
             if VALUE_CHARS_MAX < text.len() + item.len() {
                 text = format!("{text} and {} more", items.len() - index);
                 break;
@@ -327,6 +334,15 @@ impl Comparison<'_> {
             text = format!("{text}, {item}");
         }
         Some(format!("{opening}{text}{closing}"))
+    }
+
+    fn item_text(&self, item: &str) -> String {
+        match split_entry(item) {
+            Some((key, value)) => {
+                format!("{}: {}", readable(key, self.nodes), readable(value, self.nodes))
+            }
+            None => readable(item, self.nodes),
+        }
     }
 
     fn replace(&mut self, at: &Location, before: &str, after: &str) {

@@ -24,6 +24,15 @@ pub(super) fn caption(payload: &dyn Any, _: &[String]) -> Option<String> {
     }
 }
 
+/// Describes values together with what orders them: `value 2 (version 7 by o12)`.
+pub(super) fn with_versions(versions: &Versions) -> String {
+    let texts = versions.iter().map(|it| format!("value {} (version {:?})", it.value, it.tag));
+    match versions.is_empty() {
+        true => "no value".to_owned(),
+        false => texts.collect::<Vec<_>>().join(" and "),
+    }
+}
+
 fn values(versions: &Versions) -> String {
     let values: Vec<String> = versions.iter().map(|version| version.value.to_string()).collect();
     match &values[..] {

@@ -39,6 +39,7 @@ fn message_caption(message: &broker::Message<Event>, steps: &[String]) -> Option
         }
         broker::Message::Published { .. } => Some("Published".to_owned()),
         broker::Message::Ack { .. } => Some("Ack".to_owned()),
+        broker::Message::Failed { attempt, .. } => Some(format!("Failed(attempt {attempt})")),
         broker::Message::Poll { .. } => Some("Poll".to_owned()),
         _ => None,
     }

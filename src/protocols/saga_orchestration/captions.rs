@@ -4,11 +4,22 @@
 //!   Do(step 2 of saga 1) ──▶ Do payment (saga 1)
 //! ```
 
-use super::{Message, Record, StepId, Timer, calls::decode_call_id};
+use super::{
+    Message, Record, StepId, Timer,
+    calls::decode_call_id,
+    formatting::{direction_text, state_text},
+    journal::{Row, Saga, StepState},
+};
 use crate::blocks::{database, rpc};
 use std::any::Any;
 
 pub(super) fn caption(payload: &dyn Any, steps: &[String]) -> Option<String> {
+    if let Some(Record::Saga(database::Record::Committed(commit))) = payload.downcast_ref() {
+        return commit.changes.iter().find_map(|change| match &change.row {
+            Some(Row::Sagas(saga)) => Some(of_saga(saga, steps)),
+            _ => None,
+        });
+    }
     let (verb, StepId { saga, step }) = if let Some(message) = payload.downcast_ref() {
         let (verb, step) = of_message(message);
         (verb.to_owned(), step)
@@ -23,6 +34,16 @@ pub(super) fn caption(payload: &dyn Any, steps: &[String]) -> Option<String> {
         (verb.to_owned(), step)
     };
     Some(format!("{verb} {} (saga {saga})", steps.get(usize::from(step))?))
+}
+
+/// Lists the steps that have begun: `saga 7 runs (order done, payment called)`.
+fn of_saga(saga: &Saga, steps: &[String]) -> String {
+    let begun =
+        steps.iter().zip(saga.steps.iter()).filter(|(_, state)| **state != StepState::Waits);
+    let states: Vec<String> =
+        begun.map(|(name, state)| format!("{name} {}", state_text(*state))).collect();
+    let text = format!("saga {} {}", saga.number, direction_text(saga.course));
+    if states.is_empty() { text } else { format!("{text} ({})", states.join(", ")) }
 }
 
 const fn of_message(message: &Message) -> (&'static str, StepId) {

@@ -88,21 +88,28 @@ impl FormatCompact for &Option<Row> {
 
 impl FormatCompact for Saga {
     fn fmt_compact(&self, f: &mut Formatter<'_>) -> Result {
-        let direction = match self.course {
-            Direction::Forward => "runs",
-            Direction::Backward => "compensates",
-        };
-        write!(f, "saga {} {direction}, steps: ", self.number)?;
+        write!(f, "saga {} {}, steps: ", self.number, direction_text(self.course))?;
         for (nth, state) in self.steps.iter().enumerate() {
             f.write_str(if nth > 0 { ", " } else { "" })?;
-            f.write_str(match state {
-                StepState::Waits => "pending",
-                StepState::Called => "called",
-                StepState::Done => "done",
-                StepState::Refused => "refused",
-                StepState::Undone => "undone",
-            })?;
+            f.write_str(state_text(*state))?;
         }
         Ok(())
+    }
+}
+
+pub(super) const fn direction_text(direction: Direction) -> &'static str {
+    match direction {
+        Direction::Forward => "runs",
+        Direction::Backward => "compensates",
+    }
+}
+
+pub(super) const fn state_text(state: StepState) -> &'static str {
+    match state {
+        StepState::Waits => "pending",
+        StepState::Called => "called",
+        StepState::Done => "done",
+        StepState::Refused => "refused",
+        StepState::Undone => "undone",
     }
 }

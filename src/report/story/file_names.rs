@@ -8,7 +8,10 @@
 //! The trace has the byte ranges of all writes.
 
 use super::and_list;
-use crate::engine::storage::outcome::{Fate, FileChange, FileCrash, UnsyncedChange, WriteName};
+use crate::{
+    base::table::Set,
+    engine::storage::outcome::{Fate, FileChange, FileCrash, UnsyncedChange, WriteName},
+};
 
 /// Returns the protocol's name for a change, if it is a write that has one.
 pub(super) const fn name_of(change: &FileChange) -> Option<WriteName> {
@@ -60,7 +63,7 @@ fn nouns(changes: &[&FileChange]) -> String {
 
 /// Returns the different numbers of the writes with this noun, in order.
 fn numbers_of(changes: &[&FileChange], wanted: &str) -> Vec<u32> {
-    let mut numbers = crate::base::table::Set::new();
+    let mut numbers = Set::new();
     for name in changes.iter().filter_map(|change| name_of(change)) {
         if let WriteName::Numbered { noun, number, .. } = name
             && noun == wanted

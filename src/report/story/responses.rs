@@ -7,7 +7,11 @@
 //!
 //! A request on a line of its own would take the room of a step that says more.
 
-use super::{protocol::ProtocolSlice, selection::Candidate, step::Mark};
+use super::{
+    protocol::ProtocolSlice,
+    selection::{Candidate, Form},
+    step::Mark,
+};
 use crate::{
     causality::{
         graph::Vertex,
@@ -15,6 +19,8 @@ use crate::{
     },
     report::prelude::*,
 };
+
+const CAPTION_CHARS_MAX: usize = 40;
 
 /// The request that a step's message answers.
 #[derive(Clone, Debug)]
@@ -73,17 +79,25 @@ pub(super) fn add_requests(
         }
         step.inputs.extend(request.arrow.clone());
         if !std::mem::replace(&mut is_named, true) {
-            let offset = request.offset.unwrap_or(step.text.len());
-            step.text.insert_str(offset, &format!(", in response to {}", name(run, receipt)));
+            let mut phrase = format!(", in response to {}", name(run, receipt));
+            let mut offset = request.offset.unwrap_or(step.text.len());
+            if let Form::Fate { fate, .. } = &line[0].form {
+                offset -= " ".len() + fate.len();
+                phrase.push(',');
+            }
+            step.text.insert_str(offset, &phrase);
         }
     }
 }
 
-/// Names a request by its type, since the response has its details. A caption that hides the type, as
-/// that of a broker's batch does, takes its place.
+/// Names a request by its type, since the response has its details. A short caption that hides the
+/// type, as that of a broker's event does, takes its place.
 fn name(run: &Run, request: &TraceEntry) -> String {
     let label = run.catalog.messages.name(request.label).to_string();
-    let caption = run.details().caption(request.event).filter(|it| !it.starts_with(&label));
+    let caption = run
+        .details()
+        .caption(request.event)
+        .filter(|it| !it.starts_with(&label) && it.len() <= CAPTION_CHARS_MAX);
     caption.map_or(label, str::to_owned)
 }
 

@@ -113,6 +113,35 @@ fn the_law_of_stories_holds_for_planted_bugs_on_other_seeds() {
 }
 
 #[test]
+fn a_panic_has_the_story_that_an_invariant_would_have_and_its_diagram() {
+    let [panicked, violated] = ["Assertion", "Invariant"].map(|reports| {
+        let screen =
+            PROTOCOLS.run(&format!("run relay.ron --report --set protocol.reports={reports}"), 1);
+        let steps = screen.lines().filter(|line| line.starts_with("  0."));
+        steps.map(str::to_owned).collect::<Vec<_>>()
+    });
+    let (last, earlier) = panicked.split_last().unwrap();
+    assert!(last.ends_with("n3 received Version(5) from n2, and panicked"), "{panicked:#?}");
+    assert!(earlier.last().unwrap().ends_with("version 5 → 6"), "{panicked:#?}");
+    assert_eq!(earlier, &violated[..violated.len() - 1]);
+
+    PROTOCOLS.run("run relay.ron --report --out panicked", 1);
+    let diagram = std::fs::read_to_string(PROTOCOLS.home.join("panicked/relay/1/sequence.svg"));
+    assert!(diagram.unwrap().contains("Version(6)"));
+}
+
+#[test]
+fn a_later_panic_of_a_destructor_keeps_its_fingerprint_but_is_not_the_failure() {
+    let sweep = PROTOCOLS.run("sweep relay.ron -n 1 --set protocol.reports=AssertionAndCleanup", 1);
+    let violation = sweep.split("\n\n").find(|part| part.contains("VIOLATED")).unwrap();
+    assert!(
+        violation.contains("the version went back") && !violation.contains("cleanup"),
+        "{sweep}"
+    );
+    assert!(sweep.contains("panic/261eab"), "{sweep}");
+}
+
+#[test]
 fn sweeps_and_explore_check_an_invariant_over_the_history_of_clients() {
     let flawed = "gateway.ron --set protocol.fencing=false";
     let witness = "o2 (read 0) missed o1 (write 0 = 1), but o3 (read 0) saw it";

@@ -25,7 +25,11 @@ fn viewstamped_replication_loses_a_commit_unless_it_syncs_its_view() {
 fn explore_finds_the_bug_of_viewstamped_replication_and_run_reproduces_it() {
     let explore = "explore viewstamped.ron --crashes 2 --firings 1 -o viewstamped_path.ron";
     assert_finds(explore, "n2 leads view 1 without");
-    PROTOCOLS.run("run viewstamped_path.ron", 0);
+    // The violation is a later commit of n1, so only the invariant's memory leads to this step.
+    let story = unwrapped(&PROTOCOLS.run("run viewstamped_path.ron", 0));
+    for step in ["n2 restarted", "n2 received DoViewChange(view 1"] {
+        assert!(story.contains(step), "{story}");
+    }
 }
 
 #[test]
@@ -41,6 +45,13 @@ fn kafka_loses_a_commit_unless_a_follower_truncates_to_a_common_epoch() {
     let seeds = amount(10, 10_000);
     PROTOCOLS
         .run(&format!("sweep kafka.ron -n {seeds} --chaos --set protocol.truncate=CommonEpoch"), 0);
+}
+
+#[test]
+fn the_story_of_kafka_shows_the_truncation_that_removed_the_committed_entry() {
+    let story = unwrapped(&PROTOCOLS.run("run kafka.ron@1038", 1));
+    let (_, truncation) = story.split_once("log lost [Entry(epoch 1, value 15)]").expect(&story);
+    assert!(truncation.contains("synced Cut(len 12)"), "{story}");
 }
 
 #[test]

@@ -248,13 +248,25 @@ fn matrix_finds_the_bugs_that_need_no_other_fault() {
 }
 
 #[test]
+fn an_error_of_an_engine_is_no_panic_and_keeps_its_fingerprint() {
+    let sweep = screen(&with_bug("sweep small_log.ron --start 5 -n 1", "RenameBeforeSync"), 1);
+    let run = screen(&with_bug("run small_log.ron@5", "RenameBeforeSync"), 1);
+    for told in [&sweep, &run] {
+        assert!(told.contains("the storage engine returned an error: SmallLog: `open`"), "{told}");
+        assert!(told.contains("db renamed snapshot.tmp to snapshot"), "{told}");
+        assert!(!told.contains("panicked") && !told.contains("key_value.rs"), "{told}");
+    }
+    assert!(sweep.contains("panic/909f45"), "{sweep}");
+}
+
+#[test]
 fn the_story_of_the_built_in_log_names_the_removal_and_the_checkpoint() {
     let story = screen("run early_removal.ron", 1);
     for step in [
         "p removed log.4, log.5, log.6 and log.7",
-        "p wrote the checkpoint (checkpoint.tmp[0..40])",
+        "p wrote the checkpoint",
         "p's disk kept the removal of log.4",
-        "p restarted, and found that the log starts after @65, but redo must start after @35",
+        "p restarted, and found that the log starts after record 65, but redo must start after record 35",
     ] {
         assert!(story.contains(step), "{step}: {story}");
     }

@@ -49,9 +49,9 @@ fn a_lost_decision_has_its_own_omitted_step_the_crash_and_the_answer() {
 #[test]
 fn each_quorum_read_names_the_replicas_that_it_reached_with_their_values() {
     let steps = [
-        "r3 sent State(o23, [value 4",
-        "r2 sent State(o23, [value 3",
-        "r1 and r2 sent State(o26, [value 3",
+        "r3 sent State(o23, value 4",
+        "r2 sent State(o23, value 3",
+        "r1 and r2 sent State(o26, value 3",
     ];
     assert_story(&run("read_inversion"), &steps, &["r1 sent State(o23", "r3 sent State(o26"]);
 }
@@ -200,4 +200,35 @@ fn setup_omits_a_choice_of_the_server_if_the_run_also_fails_without_it() {
     run("late_reminder");
     let output = call(1, "run ../story_late_reminder.ron --seed 3");
     assert_story(&output, &["13 rows, first id 5", "carried out mail.send"], &["setup"]);
+}
+
+#[test]
+fn an_event_that_is_handled_twice_is_told_with_its_duplicate() {
+    let steps = [
+        "✖ \"payment done\" of saga 3 from payment to broker arrived again, and broker logged the copy",
+        "shipping completed step `shipping` of saga 3",
+        "shipping received \"payment done\" of saga 3 from broker again",
+        "shipping completed step `shipping` of saga 3 again",
+    ];
+    assert_story(&run("duplicated_event"), &steps, &["Batch(", "Did(step"]);
+}
+
+#[test]
+fn a_stale_read_is_told_with_the_write_on_its_way_and_only_the_setting_that_permits_that() {
+    let steps = [
+        "∅ r3 had not yet received Store(o14, key 0, value 1000007) from r2, which took 200ms",
+        "r3 sent State(o16, value 1000005) to itself, in response to Query",
+        "The quorums need not overlap",
+    ];
+    assert_story(&run("slow_replica"), &steps, &["read_repair", "`order:"]);
+}
+
+#[test]
+fn a_record_of_the_log_has_one_name_and_no_byte_range() {
+    let steps = [
+        "the write was record 65",
+        "p logged the write of 155 to key 0 as record 65",
+        "p's disk kept records 62 to 64, and lost records 65 to 68",
+    ];
+    assert_story(&run("sync_each_second"), &steps, &["log.1[", "LSN", "position", "@"]);
 }

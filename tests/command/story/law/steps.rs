@@ -8,12 +8,12 @@ use super::{Failure, list, text};
 
 /// The responses of the core protocols and of those in `tests/protocols`, each with its requests.
 const RESPONSES: [(&str, &[&str]); 12] = [
-    ("Yes", &["Prepare"]),
-    ("No", &["Prepare"]),
+    ("Yes", &["Prepare", "CanCommit"]),
+    ("No", &["Prepare", "CanCommit"]),
     ("State", &["Query"]),
     ("Stored", &["Store"]),
     ("Did", &["Do"]),
-    ("Refused", &["Do"]),
+    ("Refused", &["Do", "Commit"]),
     ("Undid", &["Undo"]),
     ("Promise", &["Prepare"]),
     ("Accepted", &["Accept"]),
@@ -81,7 +81,7 @@ fn is_node(word: &str) -> bool {
     matches!(word.as_bytes(), [b'a'..=b'n' | b'p'..=b'z', b'1'..=b'9'])
 }
 
-/// Returns the last write, and the last truncation or rename, of each file that the last recovery
+/// Returns the last write or truncation, and the last rename, of each file that the last recovery
 /// before the violation read, unless the story has them.
 pub(super) fn missing_file_changes(failure: &Failure<'_>) -> Vec<String> {
     let mut missing = Vec::new();
@@ -89,17 +89,26 @@ pub(super) fn missing_file_changes(failure: &Failure<'_>) -> Vec<String> {
         return missing;
     }
     let changes = changes_before_recovery(failure);
-    for file in failure.case.recovered_files {
+    // A recovery that fails does so on its first file.
+    let count = if failure.property == "panic" { 1 } else { usize::MAX };
+    for file in failure.case.recovered_files.iter().take(count) {
+        let creation = format!("lost the creation of {file},");
+        if failure
+            .story
+            .iter()
+            .any(|step| format!("{step},").replace(" and ", ", ").contains(&creation))
+        {
+            continue;
+        }
         let written = format!(" bytes to {file} at ");
         let replaced = format!(" to {file}");
         let resized = format!("sets the length of {file} ");
-        let last_write = changes.iter().rfind(|(_, line)| line.contains(&written));
         let last_rename =
             changes.iter().rfind(|(_, line)| line.contains("renames") && line.ends_with(&replaced));
         let last_change = changes.iter().rfind(|(_, line)| {
             line.contains(&written) || line.contains(&resized) && line.ends_with(" 0 bytes")
         });
-        for (time, line) in [last_write, last_rename, last_change].into_iter().flatten() {
+        for (time, line) in [last_rename, last_change].into_iter().flatten() {
             if !has_file_step(&failure.story, time, file) && !is_without_effect(line, &changes) {
                 missing.push(format!("recovery: {time} {line}"));
             }
