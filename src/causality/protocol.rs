@@ -14,6 +14,7 @@
 
 mod dependencies;
 mod interruptions;
+mod lists;
 mod losses;
 mod request;
 pub(crate) mod responses;

@@ -25,7 +25,11 @@ const EXCHANGE_SENDS: usize = 2;
 
 impl ProtocolGraph<'_> {
     /// Iterates over the losses of a period that no partition or crash explains.
-    fn drops(&self, since: Time, until: Time) -> impl Iterator<Item = (Vertex, &Fault<'_>)> {
+    pub(super) fn drops(
+        &self,
+        since: Time,
+        until: Time,
+    ) -> impl Iterator<Item = (Vertex, &Fault<'_>)> {
         let faults = self.faults.of_messages(since..=until);
         faults.filter(|(_, it)| matches!(it.kind, FaultKind::Loss(_)) && !it.is_consequence())
     }

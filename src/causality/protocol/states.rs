@@ -3,7 +3,6 @@
 //! ```text
 //!   turn ─Message─▶ the turn that sent its message      timer ─MissedWrite─▶ a lost message
 //!        ─ReadFrom─▶ the node's turns that last changed each field
-//!        ─RemovedBy─▶ the last turn that truncated each of its lists
 //!        ─InterruptedBy─▶ a restart that forgot something ─RemovedBy─▶ the turns that it undid
 //! ```
 //!
@@ -106,7 +105,11 @@ impl<'a> ProtocolGraph<'a> {
     fn state_edges(&self, path: &Path) -> Vec<Edge> {
         let within = |event| Vec::from_iter(self.turn_of(event).map(|it| EdgeKind::Effect.to(it)));
         match path.edge.to {
-            Vertex::Turn(input) => self.edges_of_turn(self.entry(input), path.distance == 0),
+            Vertex::Turn(input) => {
+                let mut edges = self.edges_of_turn(self.entry(input), path.distance == 0);
+                edges.extend(self.appends_behind(self.entry(input)));
+                edges
+            }
             Vertex::Fact(signal) => within(self.run.signals[signal].event),
             Vertex::Citation(index) => within(self.witness.citations[index].event),
             Vertex::Omitted(event) => within(event),
@@ -158,20 +161,6 @@ impl<'a> ProtocolGraph<'a> {
                 (false, false) => EdgeKind::SharedState,
             };
             edges.push(kind.to(Vertex::Turn(change.input)));
-        }
-        edges
-    }
-
-    /// Returns the last truncation of each list of a node. Later appends do not bring back what it lost.
-    fn truncations(&self, node: NodeId, event: EventId) -> Vec<Edge> {
-        let mut lists = Set::new();
-        let mut edges = Vec::new();
-        for change in self.changes_before(node, event) {
-            for field in change.fields.iter().filter(|field| field.is_truncation()) {
-                if lists.insert(&field.field) {
-                    edges.push(EdgeKind::RemovedBy.to(Vertex::Turn(change.input)));
-                }
-            }
         }
         edges
     }
@@ -250,7 +239,7 @@ impl<'a> ProtocolGraph<'a> {
 
     /// Iterates over the changes of a node before an event, the latest first. Those of its first boot
     /// are the same in every run, and explain nothing.
-    fn changes_before(
+    pub(super) fn changes_before(
         &self,
         node: NodeId,
         event: EventId,

@@ -40,11 +40,11 @@ enum Edit {
         before: String,
         after: String,
     },
-    /// With `is_truncation`, a list has lost its last items.
     Items {
         lost: Option<String>,
         gained: Option<String>,
-        is_truncation: bool,
+        /// If a list has changed at its end, the number of items that it has kept.
+        kept: Option<usize>,
     },
 }
 
@@ -72,8 +72,20 @@ impl FieldChange {
         self.path.rsplit_once('.').filter(|_| !self.path.ends_with(']')).map(|(parent, _)| parent)
     }
 
-    pub(crate) const fn is_truncation(&self) -> bool {
-        matches!(self.edit, Edit::Items { is_truncation: true, .. })
+    /// If a list has lost its last items, returns the number of those that remain.
+    pub(crate) const fn truncated_to(&self) -> Option<usize> {
+        match self.edit {
+            Edit::Items { lost: Some(_), kept, .. } => kept,
+            _ => None,
+        }
+    }
+
+    /// If a list has gained items at its end, returns the index of the first.
+    pub(crate) const fn appended_at(&self) -> Option<usize> {
+        match self.edit {
+            Edit::Items { gained: Some(_), kept, .. } => kept,
+            _ => None,
+        }
     }
 
     /// Returns whether it changes this field, a part of it, or a struct that contains it.
@@ -290,7 +302,7 @@ impl Comparison<'_> {
         let edit = Edit::Items {
             lost: self.listed(lost, ['[', ']']),
             gained: self.listed(&new[prefix..new.len() - suffix], ['[', ']']),
-            is_truncation: suffix == 0 && !lost.is_empty(),
+            kept: (suffix == 0).then_some(prefix),
         };
         self.push(at, edit);
     }
@@ -317,7 +329,7 @@ impl Comparison<'_> {
         if !lost.is_empty() || !gained.is_empty() {
             let lost = self.listed(&lost, ['{', '}']);
             let gained = self.listed(&gained, ['{', '}']);
-            self.push(at, Edit::Items { lost, gained, is_truncation: false });
+            self.push(at, Edit::Items { lost, gained, kept: None });
         }
     }
 
@@ -419,9 +431,10 @@ mod tests {
 
     #[test]
     fn only_the_loss_of_the_last_items_is_a_truncation() {
-        let is_truncation = |after| differences("[1, 2, 3]", after, &[])[0].is_truncation();
-        assert!(is_truncation("[1]") && is_truncation("[1, 4]"));
-        assert!(!is_truncation("[2, 3]") && !is_truncation("[1, 2, 3, 4]"));
+        let change = |after| differences("[1, 2, 3]", after, &[]).remove(0);
+        assert_eq!(["[1]", "[1, 4]"].map(|after| change(after).truncated_to()), [Some(1); 2]);
+        assert_eq!(["[2, 3]", "[1, 2, 3, 4]"].map(|after| change(after).truncated_to()), [None; 2]);
+        assert_eq!(change("[1, 2, 3, 4]").appended_at(), Some(3));
     }
 
     #[test]

@@ -43,6 +43,12 @@ impl ProtocolSlice<'_> {
         {
             return None;
         }
+        // Nothing is known of a timer whose handler a crash has stopped before any effect.
+        let is_blank = self.graph.turns.effects(input).iter().all(|it| it.kind == TraceKind::Crash)
+            && run.details().changed_by(input.event).is_empty();
+        if input.kind == TraceKind::Timer && self.is_interrupted(input) && is_blank && !is_cited {
+            return None;
+        }
         let occasion = self.occasion(input);
         let (summary, predicate) = if self.graph.last_input == Some(input.event) {
             let (reads, ending) = (self.last_reads(), self.ending());
@@ -221,7 +227,7 @@ impl ProtocolSlice<'_> {
         }
         let mut ranked: Vec<_> = changes.drain(..).enumerate().collect();
         ranked.order_by_key(|(index, change)| {
-            (!change.is_truncation(), Reverse(self.citations_of(&change.field)), *index)
+            (change.truncated_to().is_none(), Reverse(self.citations_of(&change.field)), *index)
         });
         let mut listed = String::new();
         let mut count = 0;

@@ -191,10 +191,11 @@ pub(crate) fn assert_law_holds(outcomes: Vec<Option<Outcome>>, failures_min: usi
     let long = outcomes.iter().filter(|outcome| STEPS_MAX < outcome.steps).count();
     assert!(long * 10 <= sample, "{long} of {stories} stories have more than {STEPS_MAX} steps");
     for (excuse, count) in excuses {
+        // Per 100 stories. Most planted bugs of `tests/protocols` are races, which need jitter.
         let percent_max = match excuse {
-            Excuse::Jitter => 50,
-            Excuse::SimilarRate => 50,
-            Excuse::ShrunkAway => 50,
+            Excuse::Jitter => 80,
+            Excuse::SimilarRate => 20,
+            Excuse::ShrunkAway => 15,
         };
         assert!(count * 100 <= percent_max * sample, "{count} causes are excused as {excuse:?}");
     }
