@@ -177,6 +177,15 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         self.core.read_clock(self.me)
     }
 
+    /// Reads the node's monotonic clock, for a library that takes an `Instant`. It drifts as the node's
+    /// timers do, never goes back, and is not moved by a jump of the wall clock.
+    ///
+    /// Each node counts from another origin, so only the difference of two readings of one node means
+    /// anything. It keeps counting while the node is down, as after the restart of a process.
+    pub fn monotonic_now(&mut self) -> Duration {
+        self.core.read_monotonic_clock(self.me)
+    }
+
     /// Returns the reading of an exact wall clock at the start of the run. A time that a scenario
     /// states must be added to it before it is compared with [`Ctx::now`].
     pub(crate) fn clock_origin(&self) -> Time {

@@ -1,7 +1,7 @@
 //! Per-node clocks with offset, drift and jumps.
 //!
 //! ```text
-//!   wall(t) = origin + t + offset + drift·t + jumps     timers: a monotonic clock, drift only
+//!   wall(t) = origin + t + offset + drift·t + jumps     monotonic(t) = the node's origin + t + drift·t
 //! ```
 //!
 //! Offset and drift are drawn per node, keyed by its name. Jumps are faults and move only the wall
@@ -24,6 +24,10 @@ use crate::{
 
 /// A century, which leaves most of the range of [`Time`] for the run and for forward jumps.
 const ORIGIN_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+/// The distance between the origins of two nodes' monotonic clocks. A comparison of their readings is
+/// a bug, which equal origins would hide.
+const MONOTONIC_ORIGIN_STEP: Duration = Duration::from_secs(1_000);
 
 /// The number of firings that the origin allows for a rule that is drawn at each event.
 const RANDOM_FIRINGS_MAX: i128 = 1 << 16;
@@ -127,6 +131,16 @@ impl Clock {
 }
 
 impl Core {
+    pub(crate) fn read_monotonic_clock(&mut self, node: NodeId) -> Duration {
+        let elapsed = if self.capture.is_some() {
+            self.read_bounded_time().saturating_since(Time::ZERO)
+        } else {
+            let elapsed = self.now().saturating_since(Time::ZERO);
+            self.runtime(node).clock.drift.scale(elapsed)
+        };
+        MONOTONIC_ORIGIN_STEP * u64::from(node.0) + elapsed
+    }
+
     /// Chooses the run's clock origin. `jumps` has the earliest time and the rule of each clock
     /// jump that can occur, with one entry for a rule that fires on events.
     pub(crate) fn choose_clock_origin(&mut self, jumps: &mut [(Time, u16)]) {

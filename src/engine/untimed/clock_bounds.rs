@@ -80,10 +80,18 @@ impl Core {
         self.time_bound().deadline(delay_min)
     }
 
-    /// Reads a node's clock. The model checker tries the earliest possible time, and the run's
-    /// midpoint and end if they are later.
+    /// Reads a node's wall clock.
     #[cold]
     pub(crate) fn read_bounded_clock(&mut self, node: NodeId) -> Time {
+        let at = self.read_bounded_time();
+        let (offset, margin) = self.choose_clock_offset(node);
+        offset.shift(at + margin)
+    }
+
+    /// Returns the time that a clock reads, which never goes back. The model checker tries the
+    /// earliest possible time, and the run's midpoint and end if they are later.
+    #[cold]
+    pub(crate) fn read_bounded_time(&mut self) -> Time {
         let end = self.setup.end;
         let lower_bound = self.time_bound().at.max(Time::ZERO + TICK);
         let half = Time::ZERO + end.saturating_since(Time::ZERO) / 2;
@@ -96,8 +104,7 @@ impl Core {
         let at = candidates[index as usize];
         let bound = self.time_bound();
         *bound = TimeBound { at, was_used: true, ..*bound };
-        let (offset, margin) = self.choose_clock_offset(node);
-        offset.shift(at + margin)
+        at
     }
 
     /// Returns a clock's offset, and a margin that keeps every clock's reading non-negative.
