@@ -13,6 +13,9 @@
 //! The history includes the results of the calls to a disk handle. A replay gets those results again,
 //! and has no effects.
 //!
+//! Invariants read a new clone after every handler. So a clone that is dropped leaves its value as a
+//! spare, and the next clone replays only the updates since then.
+//!
 //! Limits: the history grows until the node crashes or the run ends.
 
 use crate::{
@@ -25,7 +28,7 @@ use crate::{
 use serde::{Serialize, Serializer};
 use std::{
     any::TypeId,
-    cell::OnceCell,
+    cell::{Cell, OnceCell},
     fmt,
     hash::{DefaultHasher, Hash, Hasher},
     ops::Deref,
@@ -65,6 +68,10 @@ pub struct Replayable<T> {
     latest: Option<Rc<Update<T>>>,
     /// Whether this stands in for the original of a node that has a disk handle, as in the model checker.
     is_successor: bool,
+    /// Whether this is a clone that has had no update, so that only a replay has made its value.
+    is_replica: bool,
+    /// Shared by all clones.
+    spare: Rc<SpareSlot<T>>,
     /// Covers the type and the input of every function in the history, in order.
     digest: StableHasher,
     describe: Option<fn(&T) -> String>,
@@ -75,6 +82,23 @@ struct Update<T> {
     apply: Box<dyn Fn(&mut T)>,
     tape: Option<Rc<Tape>>,
     previous: Option<Rc<Self>>,
+}
+
+/// The value of a dropped clone, and the last update that it has had.
+struct Spare<T> {
+    value: T,
+    latest: Option<Rc<Update<T>>>,
+}
+
+struct SpareSlot<T>(Cell<Option<Spare<T>>>);
+
+/// Within a handler, the destructor of a storage engine would close the files of the real one.
+impl<T> Drop for SpareSlot<T> {
+    fn drop(&mut self) {
+        if session::is_active() {
+            std::mem::forget(self.0.take());
+        }
+    }
 }
 
 impl<T> Replayable<T> {
@@ -92,6 +116,8 @@ impl<T> Replayable<T> {
             first_tape: None,
             latest: None,
             is_successor: false,
+            is_replica: false,
+            spare: Rc::new(SpareSlot(Cell::new(None))),
             describe: None,
         };
         // Its calls are effects of this handler, so they cannot wait for the first use.
@@ -119,6 +145,7 @@ impl<T> Replayable<T> {
         F: Fn(&mut T, &I) -> R + 'static,
     {
         self.value.get_or_init(|| self.replay());
+        self.is_replica = false;
         let value = self.value.get_mut().expect("the value was just created");
         let (result, tape) = tape::record(|| change(value, &input));
         self.digest = digest_tape(digest_call::<F>(self.digest, &input), tape.as_deref());
@@ -127,11 +154,25 @@ impl<T> Replayable<T> {
         result
     }
 
+    /// Builds the value from the spare, if that has a part of this history, or else from the start.
     fn replay(&self) -> T {
+        let spare = self.spare.0.take();
+        let reached = spare.as_ref().and_then(|spare| spare.latest.as_deref());
         let history = std::iter::successors(self.latest.as_deref(), |one| one.previous.as_deref());
-        let history: Vec<_> = history.collect();
-        let mut value = tape::replay(self.first_tape.as_ref(), || (self.create)());
-        for update in history.iter().rev() {
+        let is_missing = |update: &&Update<T>| reached.is_none_or(|it| !std::ptr::eq(it, *update));
+        let missing: Vec<&Update<T>> = history.take_while(is_missing).collect();
+        // The search has ended at the spare's update, unless it has reached the first one.
+        let before_missing = missing.last().map_or(&self.latest, |oldest| &oldest.previous);
+        let is_usable = before_missing.is_some() == reached.is_some();
+
+        let mut value = match spare {
+            Some(spare) if is_usable => spare.value,
+            other => {
+                self.spare.0.set(other);
+                tape::replay(self.first_tape.as_ref(), || (self.create)())
+            }
+        };
+        for update in missing.iter().rev() {
             tape::replay(update.tape.as_ref(), || (update.apply)(&mut value));
         }
         value
@@ -141,8 +182,17 @@ impl<T> Replayable<T> {
 /// A handler that drops a storage engine closes it, so its destructor must also run in a copy.
 impl<T> Drop for Replayable<T> {
     fn drop(&mut self) {
-        if self.is_successor && session::is_active() && !std::thread::panicking() {
-            self.value.get_or_init(|| self.replay());
+        if std::thread::panicking() {
+            return;
+        }
+        if session::is_active() {
+            if self.is_successor {
+                self.value.get_or_init(|| self.replay());
+            }
+        } else if self.is_replica
+            && let Some(value) = self.value.take()
+        {
+            self.spare.0.set(Some(Spare { value, latest: self.latest.clone() }));
         }
     }
 }
@@ -183,6 +233,8 @@ impl<T> Clone for Replayable<T> {
             first_tape: self.first_tape.clone(),
             latest: self.latest.clone(),
             is_successor: (self.is_successor || has_calls) && !session::is_active(),
+            is_replica: true,
+            spare: self.spare.clone(),
             ..*self
         }
     }
@@ -252,6 +304,22 @@ mod tests {
         cleared.update((), |stack, ()| stack.0.clear());
         reversed.update((), |stack, ()| stack.0.reverse());
         assert_ne!(key(&cleared), key(&reversed));
+    }
+
+    #[test]
+    fn a_clone_continues_from_a_dropped_one_only_if_it_has_that_history() {
+        let early = stack(&[1]);
+        let mut late = early.clone();
+        late.update(2, |stack, item| stack.0.push(*item));
+        let mut sibling = early.clone();
+        sibling.update(3, |stack, item| stack.0.push(*item));
+
+        // Each of these clones is dropped at once, and leaves its value to the next.
+        assert_eq!(early.clone().0, [1]);
+        assert_eq!(late.clone().0, [1, 2]);
+        assert_eq!(late.clone().0, [1, 2]);
+        assert_eq!(sibling.clone().0, [1, 3]);
+        assert_eq!(early.clone().0, [1]);
     }
 
     #[test]
