@@ -18,7 +18,7 @@ use crate::{
     base::{
         ids::Seed,
         order::Order as _,
-        text::{plural::plural, wrap::wrap},
+        text::{plural::plural, sanitize::sanitize, wrap::wrap},
     },
     checkers::{Verdict, support::wording::round_times},
     engine::events::{facts::Fact, signal::SignalKind},
@@ -99,7 +99,7 @@ impl Report<'_> {
             None if is_brief => self.brief_fixes(),
             None => self.all_fixes(),
         };
-        text + &self.advice()
+        text + &self.unvaried() + &self.advice()
     }
 
     /// Returns the scenario with the best repair, if there is one.
@@ -270,6 +270,19 @@ impl Report<'_> {
             ),
             None => text,
         }
+    }
+
+    /// Names the settings that may hide a fix, if none was found.
+    fn unvaried(&self) -> String {
+        let unvaried = &self.explanation.unvaried;
+        if unvaried.is_empty() || self.explanation.best_repair().is_some() {
+            return String::new();
+        }
+        let text = format!(
+            "Not varied, because no other value is known: {}. Try them with `--set protocol.NAME=VALUE`.",
+            sanitize(&unvaried.join(", "))
+        );
+        format!("\n{}\n", wrap(&text, SUMMARY_WIDTH).join("\n"))
     }
 
     /// Says what was left out, and how to get more.

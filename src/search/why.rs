@@ -95,6 +95,8 @@ pub(crate) struct Explanation {
     pub(crate) baseline: Option<Baseline>,
     /// The number of changes not evaluated because the budget ran out or the user interrupted.
     pub(crate) untried: usize,
+    /// The protocol's settings for which no other value is known.
+    pub(crate) unvaried: Vec<String>,
     /// The part of the budget that was used, in runs.
     pub(crate) spent: u64,
 }
@@ -165,6 +167,7 @@ pub(crate) fn explain(mut experimenter: Experimenter<'_>, involved: Involved) ->
         candidates,
         baseline: confirmer.baseline(),
         untried: experimenter.untried,
+        unvaried: found.unvaried,
         spent: experimenter.runs_spent(),
     }
 }

@@ -21,6 +21,7 @@ mod field_names;
 mod placeholder;
 mod reader;
 mod recovery;
+mod variants;
 
 use crate::base::order::Order as _;
 use crate::base::settings::{BadSetting, Described};

@@ -36,6 +36,7 @@ impl Report<'_> {
             "baseline": baseline,
             "too_rare": self.explanation.too_rare().is_some(),
             "untried": untried,
+            "unvaried": self.explanation.unvaried,
             "spent": spent,
             "repair": repair,
         })

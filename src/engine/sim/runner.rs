@@ -84,6 +84,15 @@ pub trait ProtocolFactory: Send + Sync {
     fn invariants(&self) -> Vec<InvariantInfo> {
         Vec::new()
     }
+    /// Returns the variants that the settings accept in place of an unknown one.
+    #[doc(hidden)]
+    fn expected_variants(
+        &self,
+        _text: &str,
+        _settings: &NamedValue<'_>,
+    ) -> &'static [&'static str] {
+        &[]
+    }
     /// Returns a workload and checks for a starter scenario.
     fn example(&self) -> ExampleScenario;
     /// Parses the protocol's settings from scenario text, such as
@@ -332,6 +341,9 @@ impl<P: Protocol> ProtocolFactory for FactoryOf<P> {
     }
     fn invariants(&self) -> Vec<InvariantInfo> {
         invariants_of::<P>()
+    }
+    fn expected_variants(&self, text: &str, settings: &NamedValue<'_>) -> &'static [&'static str] {
+        settings.expected_variants::<P::Config>(text)
     }
     fn example(&self) -> ExampleScenario {
         let has_clients = || P::topology(&P::Config::default()).iter().any(|it| it.serves_clients);

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Current values come from the `Debug` text of the settings, which includes defaults and presets.
-//! Without a schema, numbers and flags are still recognized by their text. The loader rejects values
-//! that are out of bounds.
+//! Without a schema, numbers and flags are still recognized by their text, and serde lists the variants
+//! of an enum. The loader rejects values that are out of bounds.
 //!
 //! Limits: probabilities, signed amounts, and a component's names, rows and lists are left alone,
 //! since they describe the environment, the data and the program. A variant with parameters is tried
@@ -32,10 +32,14 @@ use crate::{
                 ExampleValues, child_schema, is_content, sample, scenario_syntax, variant_sample,
             },
         },
-        text::source::{SyntaxKind, SyntaxNode},
+        text::{
+            decode::decode_named,
+            source::{SyntaxKind, SyntaxNode},
+        },
     },
     engine::{api::protocol::Alternative, sim::runner::ProtocolFactory},
     scenario::{
+        load::rewrite,
         model::{Clients, Phases},
         write::line,
     },
@@ -54,11 +58,18 @@ const SAMPLES: [ExampleValues<'_>; 2] = [
     &[(Quantity::Duration, "\"10ms\""), (Quantity::Count, "1"), (Quantity::Truth, "true")],
 ];
 
+/// No enum has this variant, so its error lists those that it has.
+const UNKNOWN_VARIANT: &str = "NoSuchVariant_";
+/// The parameters with which a variant is tried if no schema gives their types.
+const PARAMETER_GUESSES: [&str; 7] = ["", "()", "(\"1s\")", "(\"10ms\")", "(10)", "(1)", "(true)"];
+
 /// The candidate fixes for a failure.
 #[derive(Default)]
 pub(super) struct Candidates {
     /// In the order of preference: steps, alternatives and repairs; other choices; other numbers.
     pub(super) tiers: [Vec<Change>; 3],
+    /// The settings and variants of a protocol that no candidate tries, without `protocol.`.
+    pub(super) unvaried: Vec<String>,
     /// The settings that are durations and outlast the time which the run leaves for recovery.
     long_timers: Vec<String>,
     /// That time: the quiet tail, or without one the whole run.
@@ -89,14 +100,20 @@ impl Candidates {
         ];
         let mut derived = Vec::new();
         let mut timers = Vec::new();
+        let mut unvaried = Vec::new();
         for (path, debug, schema) in roots {
             let printed = Defaults::printed(&debug);
-            let Ok(tree) = SyntaxTree::parse(&printed) else { continue };
+            let Ok(tree) = SyntaxTree::parse(&printed) else {
+                unvaried.push(format!("all of {path}, whose `Debug` text is not scenario syntax"));
+                continue;
+            };
             let text = &scenario_syntax(&printed, &tree.root, schema);
             let Ok(tree) = SyntaxTree::parse(text) else { continue };
             let changes = &mut derived;
             let timers = &mut timers;
-            let mut walk = Walk { failing, relevance, written: &written, text, changes, timers };
+            let unvaried = &mut unvaried;
+            let written = &written;
+            let mut walk = Walk { failing, relevance, written, text, changes, timers, unvaried };
             let root = SettingNode { path: path.to_owned(), node: &tree.root, parent: None };
             walk.visit(&root, schema);
         }
@@ -114,6 +131,7 @@ impl Candidates {
         let tail = quiet_tail.map(|tail| lengthen("run.quiet_tail", tail));
         Self {
             tiers: [designs, choices, numbers],
+            unvaried,
             long_timers: timers.into_iter().map(|(path, _)| path).collect(),
             recovery,
             longer_run: [lengthen("run.for", r#for)].into_iter().chain(tail).collect(),
@@ -208,6 +226,7 @@ struct Walk<'a> {
     changes: &'a mut Vec<Change>,
     /// The path of each duration, and its value in nanoseconds.
     timers: &'a mut Vec<(String, u64)>,
+    unvaried: &'a mut Vec<String>,
 }
 
 impl Walk<'_> {
@@ -221,12 +240,26 @@ impl Walk<'_> {
         if let Some((Scale::Duration, nanos)) = node.string(text).and_then(Scale::parse) {
             self.timers.push((place.path.clone(), nanos));
         }
+        let known_changes = self.changes.len();
         self.add(place, other_choices(node.name(text).unwrap_or(node.text(text)), schema));
+        if schema.is_none() {
+            let variants = self.other_variants(place);
+            self.add(place, variants);
+        }
         if schema.and_then(Schema::quantity) != Some(Quantity::Amount) {
             self.add(place, other_numbers(node.string(text).unwrap_or(node.text(text))));
         }
-        if matches!(node.kind, SyntaxKind::List(_)) && !self.is_written(&place.path) {
-            return; // An override would have to spell out the whole default list.
+        // An override would have to spell out the whole of a default list.
+        let is_default_list =
+            matches!(node.kind, SyntaxKind::List(_)) && !self.is_written(&place.path);
+        let has_parts = !node.fields().is_empty()
+            || !node.items().is_empty()
+            || matches!(&node.kind, SyntaxKind::Map(entries) if !entries.is_empty());
+        if (is_default_list || !has_parts) && self.changes.len() == known_changes {
+            self.add_unvaried(&place.path);
+        }
+        if is_default_list {
+            return;
         }
         let fields = node.fields().iter().map(|field| (field.name(text), 0, &field.value));
         let items = node.items().iter().enumerate().map(|(index, item)| ("", index, item));
@@ -242,6 +275,63 @@ impl Walk<'_> {
         }
     }
 
+    /// Returns the other variants of a protocol's setting that has no schema, if it is an enum.
+    fn other_variants(&mut self, place: &SettingNode<'_>) -> Vec<String> {
+        let current = place.node.name(self.text);
+        if current.is_none() || !place.path.starts_with("protocol.") {
+            return Vec::new();
+        }
+        let mut values = Vec::new();
+        for variant in self.variants(place).iter().filter(|variant| Some(**variant) != current) {
+            let guesses = PARAMETER_GUESSES.iter().map(|guess| format!("{variant}{guess}"));
+            let mut valid: Vec<String> = guesses.filter(|it| self.accepts(place, it)).collect();
+            if valid.is_empty() {
+                self.add_unvaried(&format!("{} = {variant}", place.path));
+            }
+            // A variant without parameters may also be written with empty parentheses.
+            valid.truncate(if valid.first().is_some_and(|it| it == variant) { 1 } else { 2 });
+            values.extend(valid);
+        }
+        values
+    }
+
+    /// Returns the variants that the protocol's deserializer expects at a place.
+    fn variants(&self, place: &SettingNode<'_>) -> &'static [&'static str] {
+        let FailingRun { registry, plan, .. } = self.failing;
+        let find = || {
+            let protocol = registry.protocols().find(|known| known.name() == plan.protocol)?;
+            let text = &rewrite(&plan.text, &[self.override_of(place, UNKNOWN_VARIANT)]).ok()?;
+            let tree = SyntaxTree::parse(text).ok()?;
+            let settings = decode_named(text, tree.root.field(text, "protocol")?).ok()?;
+            Some(protocol.expected_variants(text, &settings))
+        };
+        find().unwrap_or_default()
+    }
+
+    fn accepts(&self, place: &SettingNode<'_>, value: &str) -> bool {
+        self.failing.plan_with(&[self.override_of(place, value)]).is_some()
+    }
+
+    /// Returns the override that gives a setting this value, and keeps the others.
+    fn override_of(&self, place: &SettingNode<'_>, value: &str) -> Override {
+        let target = self.override_target(place);
+        (target.path.clone(), self.replaced(target, place, value))
+    }
+
+    /// Returns the text of `outer`, with a value in place of that of `inner`.
+    fn replaced(&self, outer: &SettingNode<'_>, inner: &SettingNode<'_>, value: &str) -> String {
+        let before = &self.text[outer.node.span.start..inner.node.span.start];
+        let after = &self.text[inner.node.span.end..outer.node.span.end];
+        unquoted(&[before, value, after].concat()).to_owned()
+    }
+
+    /// A system's names, rows and programs are no settings of a design, and the repairs cover them.
+    fn add_unvaried(&mut self, path: &str) {
+        if let Some(name) = path.strip_prefix("protocol.").filter(|_| !self.failing.is_system()) {
+            self.unvaried.push(name.to_owned());
+        }
+    }
+
     fn is_written(&self, path: &str) -> bool {
         self.written.find(&self.failing.plan.text, path).is_ok()
     }
@@ -252,18 +342,11 @@ impl Walk<'_> {
             return;
         }
         let target = self.override_target(place);
-        let inner = place.node.span;
         let shown = match place.parent {
             Some(parent) if matches!(parent.node.kind, SyntaxKind::Tuple(_)) => parent,
             _ => place,
         };
         for value in values.into_iter().filter(|it| self.relevance.allows(&place.path, it)) {
-            let within = |outer: &SettingNode<'_>| {
-                let span = outer.node.span;
-                let whole =
-                    [&self.text[span.start..inner.start], &value, &self.text[inner.end..span.end]];
-                unquoted(&whole.concat()).to_owned()
-            };
             let was = match self.relevance.is_unset(&place.path) && !self.is_written(&place.path) {
                 true => "none",
                 false => unquoted(shown.node.text(self.text)),
@@ -282,8 +365,9 @@ impl Walk<'_> {
                 String::new()
             };
             let name = shown.path.strip_prefix("protocol.").unwrap_or(&shown.path);
-            let description = format!("with {name} = {}{was}", within(shown));
-            let change = Change::new(Setting, description, &target.path, &within(target));
+            let description = format!("with {name} = {}{was}", self.replaced(shown, place, &value));
+            let text = self.replaced(target, place, &value);
+            let change = Change::new(Setting, description, &target.path, &text);
             let variant: String = value.chars().take_while(char::is_ascii_alphabetic).collect();
             let has_number = value[variant.len()..].contains(['(', '"']) || variant.is_empty();
             let series = has_number.then(|| format!("{} {variant}", shown.path));
