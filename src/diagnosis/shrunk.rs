@@ -6,10 +6,17 @@
 //! ```
 
 use crate::{
-    base::{ids::Seed, text::plural::plural},
-    engine::observe::trace::ENGINE_EPOCH,
+    base::{
+        ids::{Seed, Topic},
+        text::plural::plural,
+    },
+    engine::{faults::script::RandomDecision, network::Endpoint, observe::trace::ENGINE_EPOCH},
     report::failure_summary::summary_of,
-    scenario::{plan::Plan, write::DraftSize},
+    scenario::{
+        model::TriggerSpec,
+        plan::Plan,
+        write::{Draft, DraftSize},
+    },
     search::{
         fingerprint::Fingerprint,
         shrink::{FAULTS_REPLACED, ShrinkContext, ShrinkResult, reduced_counts, shrink},
@@ -68,6 +75,37 @@ pub(super) fn header_comment(
 /// Returns the note for a result that lacks the faults that its original run needs.
 pub(crate) fn replaced_faults_note(shrunk: &ShrinkResult) -> Option<&'static str> {
     shrunk.draft.story.iter().any(|line| line == FAULTS_REPLACED).then_some(FAULTS_REPLACED)
+}
+
+/// Returns advice if the result may be large only because its protocol's messages have no topics.
+///
+/// A script then names a message by its number on its link. Removing a request renumbers the later
+/// messages, so their delays and losses move to others, and the failure is gone.
+pub(crate) fn topics_note(shrunk: &ShrinkResult) -> Option<&'static str> {
+    let run = &shrunk.seen.run;
+    let mut keys = run.decisions.iter().filter_map(|decision| match decision {
+        RandomDecision::Message(_, key, _) => Some(key),
+        _ => None,
+    });
+    let is_node = |end: Endpoint| usize::from(end.0) < run.catalog.nodes.len();
+    let has_topics =
+        keys.any(|key| is_node(key.from) && is_node(key.to) && key.topic != Topic::NONE);
+
+    let Draft { operations, script, faults, .. } = &shrunk.draft;
+    let counts_messages =
+        script.messages.iter().any(|line| line.topic == Topic::NONE.0 && 1 < line.nth);
+    let counts_events = faults.iter().any(|fault| {
+        matches!(
+            fault.when,
+            TriggerSpec::Before { nth: 2.., topic: None, .. }
+                | TriggerSpec::After { nth: 2.., topic: None, .. }
+                | TriggerSpec::Inside { nth: 2.., topic: None, .. }
+        )
+    });
+    let would_help = 1 < operations.len() && (counts_messages || counts_events);
+    (run.catalog.is_users && !has_topics && would_help).then_some(
+        "fewer requests may suffice: return each message's request from `Protocol::topic`",
+    )
 }
 
 /// Returns the events that lead to the failure that shrinking kept, as unindented lines.

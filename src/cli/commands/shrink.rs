@@ -297,7 +297,8 @@ fn format_result(
     if !counts.is_empty() {
         lines += &format!("          fewer nodes: {}\n", counts.join(", "));
     }
-    if let Some(note) = shrunk::replaced_faults_note(shrunk) {
+    for note in shrunk::replaced_faults_note(shrunk).into_iter().chain(shrunk::topics_note(shrunk))
+    {
         lines += &format!("          {note}\n");
     }
     if arguments.verbose {
