@@ -11,6 +11,7 @@
 //! row has its own height, so labels never overlap, and time is not to scale.
 
 mod draw;
+mod flights;
 mod partitions;
 
 use super::{
@@ -55,6 +56,12 @@ struct Row<'a> {
 impl<'a> Row<'a> {
     fn of(mark: &'a Mark, step: &'a Step, colour: Colour) -> Self {
         Self { marks: vec![mark], at: mark.at.max(step.at), badge: None, step, colour }
+    }
+
+    /// Returns whether this is the row of a note or a response, or says the same and more.
+    fn tells(&self, ending: &Mark) -> bool {
+        let own = self.marks[0];
+        (own.at, own.shape) == (ending.at, ending.shape) && own.label.starts_with(&ending.label)
     }
 
     /// Returns whether this ends an outage while a step's message is on its way to the node. Arrows are
@@ -180,6 +187,15 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
             above.marks.append(&mut row.marks);
         }
         is_equal
+    });
+
+    // A step that begins with "restarted" needs no row above it that says only that.
+    rows.dedup_by(|row, above| {
+        let is_repeated = above.badge.is_none() && row.badge.is_some() && row.tells(above.marks[0]);
+        if is_repeated {
+            std::mem::swap(row, above);
+        }
+        is_repeated
     });
     rows
 }

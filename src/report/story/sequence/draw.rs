@@ -7,6 +7,7 @@
 use super::{
     super::step::{ArrowStyle, Shape},
     Partition, Row, Sequence,
+    flights::FarEnd,
 };
 use crate::{
     causality::faults::node_at,
@@ -34,6 +35,8 @@ const NOTE_WIDTH: f64 = 270.0;
 /// How much wider bold text is.
 const BOLD: f64 = 1.12;
 const BAR_WIDTH: f64 = 6.0;
+/// Half the width of an arrow's head, and of the cross of a lost message.
+const HEAD: f64 = 4.0;
 
 /// The rows under construction.
 struct Canvas<'a> {
@@ -46,6 +49,18 @@ struct Canvas<'a> {
     y: f64,
     /// The position of the partition that divides the current row.
     wall: Option<f64>,
+    /// The arrows that span several rows. They are drawn last, when all rows have their place.
+    flights: Vec<Flight>,
+}
+
+/// An arrow from the row that sent its message to the row in which it arrived.
+struct Flight {
+    /// The index of its own row, and that of its mark within the row.
+    mark: (usize, usize),
+    far_end: FarEnd,
+    from: Point,
+    to: Point,
+    style: ArrowStyle,
 }
 
 impl Sequence<'_> {
@@ -58,6 +73,7 @@ impl Sequence<'_> {
             right: picture.width - MARGIN,
             y: picture.y,
             wall: None,
+            flights: self.flights(),
         };
         let tops = canvas.headers(self.run);
 
@@ -66,9 +82,11 @@ impl Sequence<'_> {
             let mut partitions = self.partitions.iter().filter(|it| it.rows.contains(&index));
             canvas.wall = partitions.find_map(|partition| canvas.wall_of(partition));
             let is_early = self.rows.get(index + 1).is_some_and(|next| next.at < row.at);
-            canvas.row(row, has_times && (row.badge.is_some() || !is_early));
+            canvas.place_far_ends(index);
+            canvas.row(index, row, has_times && (row.badge.is_some() || !is_early));
             bottoms.push(canvas.y);
         }
+        canvas.place_far_ends(self.rows.len());
         canvas.y += 2.0 * GAP;
 
         for (lane, top) in self.lanes.iter().zip(tops) {
@@ -76,6 +94,7 @@ impl Sequence<'_> {
         }
         self.draw_bars(&mut picture.svg, &canvas, &bottoms);
         self.draw_partitions(&mut picture.svg, &mut canvas, &bottoms);
+        self.draw_flights(&mut picture.svg, &mut canvas);
         self.draw_violation(&mut canvas);
 
         picture.svg.embed(&canvas.svg);
@@ -83,11 +102,42 @@ impl Sequence<'_> {
         picture.footnote(&self.legend());
     }
 
+    /// Returns the arrows that are not level, without their positions.
+    fn flights(&self) -> Vec<Flight> {
+        let mut flights = Vec::new();
+        for (row_index, row) in self.rows.iter().enumerate() {
+            for (index, mark) in row.marks.iter().enumerate() {
+                let Shape::Arrow { style, .. } = mark.shape else { continue };
+                if let Some(far_end) = FarEnd::of(self.run, &self.rows, row_index, mark) {
+                    let [from, to] = [point(0.0, 0.0); 2];
+                    flights.push(Flight { mark: (row_index, index), far_end, from, to, style });
+                }
+            }
+        }
+        flights
+    }
+
+    /// Draws each such arrow behind the rows, and faintly over them, so that a note hides none of it.
+    fn draw_flights(&self, behind: &mut SvgWriter, canvas: &mut Canvas<'_>) {
+        for &Flight { mark: (row, _), from, to, style, .. } in &canvas.flights {
+            let colour = self.rows[row].colour;
+            let class = if style == ArrowStyle::Response { "arrow dashed" } else { "arrow" };
+            behind.line(&colour.on(&format!("flight {class}")), from, to);
+
+            canvas.svg.group(&colour.on("ends"), "");
+            canvas.svg.line("arrow faint", from, to);
+            canvas.svg.circle("solid", from, 3.0);
+            draw_tip(&mut canvas.svg, from, to, style);
+            canvas.svg.end_group();
+        }
+    }
+
     /// Draws a bar on the lifeline of a node while it is down, and of a client while it waits.
     fn draw_bars(&self, behind: &mut SvgWriter, canvas: &Canvas<'_>, bottoms: &[f64]) {
         for (index, row) in self.rows.iter().enumerate().filter(|(_, row)| row.badge.is_some()) {
-            let ending =
-                (index + 1..self.rows.len()).find(|it| std::ptr::eq(self.rows[*it].step, row.step));
+            let is_ending =
+                |it: &usize| row.step.ending.iter().any(|mark| self.rows[*it].tells(mark));
+            let ending = (index + 1..self.rows.len()).find(is_ending);
             let is_call = |from| ending.is_some() && node_at(self.run, from).is_none();
             let (lane, class) = match row.marks[0].shape {
                 Shape::Outage(lane) => (lane, "mark dashed"),
@@ -131,6 +181,9 @@ impl Sequence<'_> {
         }
         if self.rows.iter().any(|row| matches!(row.marks[0].shape, Shape::Sync(_))) {
             text += " ■ marks a change that was synced to disk.";
+        }
+        if !self.flights().is_empty() {
+            text += " A slanted arrow leads from the sending of a message to its arrival.";
         }
         if !self.partitions.is_empty() {
             text += " A partition is shaded while it lasts.";
@@ -183,13 +236,24 @@ impl Canvas<'_> {
         tops
     }
 
-    fn row(&mut self, row: &Row<'_>, has_time: bool) {
+    /// Makes room above the row with this index for the arrows that start or end there.
+    fn place_far_ends(&mut self, row: usize) {
+        for flight in self.flights.iter_mut().filter(|it| it.far_end.row_below() == row) {
+            self.y += ARROW_PITCH;
+            match flight.far_end {
+                FarEnd::Send(_) => flight.from.y = self.y,
+                FarEnd::Arrival(_) => flight.to.y = self.y,
+            }
+        }
+    }
+
+    fn row(&mut self, index: usize, row: &Row<'_>, has_time: bool) {
         self.y += GAP;
         let top = self.y;
         let first = row.marks[0];
         self.svg.event_group(&row.colour.on("row"), "", row.step.event);
         match first.shape {
-            Shape::Arrow { .. } => self.arrows(row),
+            Shape::Arrow { .. } => self.arrows(index, row),
             Shape::Band => self.band(&first.label, "mark pale dashed"),
             Shape::Note(_) | Shape::Sync(_) | Shape::Outage(_) => self.notes(row),
         }
@@ -209,7 +273,36 @@ impl Canvas<'_> {
         self.svg.end_group();
     }
 
-    fn arrows(&mut self, row: &Row<'_>) {
+    fn arrows(&mut self, index: usize, row: &Row<'_>) {
+        // An arrow that comes from above would run through a label above its head.
+        let comes_from_above =
+            |it: &Flight| it.mark.0 == index && matches!(it.far_end, FarEnd::Send(_));
+        let is_label_below = self.flights.iter().any(comes_from_above);
+        if !is_label_below {
+            self.arrow_label(index, row);
+        }
+        for (nth, mark) in row.marks.iter().enumerate() {
+            let Shape::Arrow { from, to, style } = mark.shape else { continue };
+            let (from, to) = (self.x(from), self.x(to));
+            let tip = self.tip(from, to, style);
+            match self.flights.iter_mut().find(|flight| flight.mark == (index, nth)) {
+                Some(flight) => {
+                    (flight.from.x, flight.to.x) = (from, tip);
+                    match flight.far_end {
+                        FarEnd::Send(_) => flight.to.y = self.y + HEAD,
+                        FarEnd::Arrival(_) => flight.from.y = self.y + HEAD,
+                    }
+                }
+                None => self.level_arrow(from, to, style),
+            }
+            self.y += ARROW_PITCH;
+        }
+        if is_label_below {
+            self.arrow_label(index, row);
+        }
+    }
+
+    fn arrow_label(&mut self, index: usize, row: &Row<'_>) {
         let ends = || row.marks.iter().flat_map(|mark| mark.shape.lanes()).map(|lane| self.x(lane));
         let left = ends().fold(f64::MAX, f64::min);
         let right = ends().fold(f64::MIN, f64::max);
@@ -219,22 +312,33 @@ impl Canvas<'_> {
 
         // A label that is longer than its arrow begins at the sender, so the sender's lane stays clear.
         let sender = self.x(row.marks[0].shape.lanes()[0]);
-        let overhang = (width + 2.0 * GAP - (right - left)).max(0.0) / 2.0;
-        let centre = left.midpoint(right) + if sender <= left { overhang } else { -overhang };
+        let direction = if sender <= left { 1.0 } else { -1.0 };
+        let overhang = (width + 2.0 * GAP - (right - left)) / 2.0;
+        // That of a slanted arrow stands at the end which is in its row.
+        let flight = self.flights.iter().find(|flight| flight.mark == (index, 0));
+        let shift = match flight.map(|flight| flight.far_end) {
+            None => overhang.max(0.0),
+            Some(FarEnd::Arrival(_)) => overhang,
+            Some(FarEnd::Send(_)) => -overhang.min(0.0),
+        };
+        let centre = left.midpoint(right) + direction * shift;
         let corner = point(self.inside(centre, width), self.y);
         self.svg.rect("ground", corner, point(width, height), 0.0);
         self.svg.lines("middle", point(corner.x + width / 2.0, self.y + 11.5), LINE_HEIGHT, &lines);
         self.y += height;
+    }
 
-        for mark in &row.marks {
-            let Shape::Arrow { from, to, style } = mark.shape else { continue };
-            self.arrow(self.x(from), self.x(to), style);
-            self.y += ARROW_PITCH;
+    /// Returns where an arrow ends. A lost message stops at a partition, or short of its receiver.
+    fn tip(&self, from: f64, to: f64, style: ArrowStyle) -> f64 {
+        let direction = if from < to { 1.0 } else { -1.0 };
+        let wall = self.wall.filter(|wall| (from < *wall) != (to < *wall));
+        match style {
+            ArrowStyle::Lost => wall.unwrap_or(to - direction * self.pitch() / 5.0),
+            ArrowStyle::Message | ArrowStyle::Response => to,
         }
     }
 
-    fn arrow(&mut self, from: f64, to: f64, style: ArrowStyle) {
-        const HEAD: f64 = 4.0;
+    fn level_arrow(&mut self, from: f64, to: f64, style: ArrowStyle) {
         const LOOP_WIDTH: f64 = 16.0;
         let mut points = vec![point(from, self.y + HEAD)];
         if (from - to).abs() < 1.0 {
@@ -243,27 +347,16 @@ impl Canvas<'_> {
             points.push(point(from + LOOP_WIDTH, self.y + HEAD));
         }
 
-        let y = self.y + HEAD;
-        let direction = if from < to { 1.0 } else { -1.0 };
-        let wall = self.wall.filter(|wall| (from < *wall) != (to < *wall));
-        let tip = match style {
-            ArrowStyle::Lost => wall.unwrap_or(to - direction * self.pitch() / 5.0),
-            ArrowStyle::Message | ArrowStyle::Response => to,
-        };
-        points.push(point(tip, y));
+        let last = points[points.len() - 1];
+        let tip = point(self.tip(from, to, style), last.y);
+        points.push(tip);
         let class = if style == ArrowStyle::Response { "arrow dashed" } else { "arrow" };
         self.svg.path(class, &points, PathKind::Open);
         self.svg.circle("solid", points[0], 2.0);
-
         if style == ArrowStyle::Lost {
-            self.svg.line("untravelled", point(tip, y), point(to, y));
-            self.svg.line("curve", point(tip - HEAD, y - HEAD), point(tip + HEAD, y + HEAD));
-            self.svg.line("curve", point(tip - HEAD, y + HEAD), point(tip + HEAD, y - HEAD));
-        } else {
-            let base = tip - direction * 2.0 * HEAD;
-            let head = [point(tip, y), point(base, y - HEAD), point(base, y + HEAD)];
-            self.svg.path("solid", &head, PathKind::Closed);
+            self.svg.line("untravelled", tip, point(to, tip.y));
         }
+        draw_tip(&mut self.svg, last, tip, style);
     }
 
     fn notes(&mut self, row: &Row<'_>) {
@@ -326,4 +419,20 @@ impl Canvas<'_> {
         self.svg.rect("ground", point(left, top), size, 3.0);
         self.svg.rect(class, point(left, top), size, 3.0);
     }
+}
+
+/// Draws the head of an arrow that comes from `from`, or the cross of a lost message.
+fn draw_tip(svg: &mut SvgWriter, from: Point, tip: Point, style: ArrowStyle) {
+    let Point { x, y } = tip;
+    if style == ArrowStyle::Lost {
+        svg.line("curve", point(x - HEAD, y - HEAD), point(x + HEAD, y + HEAD));
+        return svg.line("curve", point(x - HEAD, y + HEAD), point(x + HEAD, y - HEAD));
+    }
+    let length = libm::hypot(x - from.x, y - from.y);
+    assert!(0.0 < length, "an arrow has a direction");
+    let along = point(HEAD * (x - from.x) / length, HEAD * (y - from.y) / length);
+    let base = point(x - 2.0 * along.x, y - 2.0 * along.y);
+    let head =
+        [tip, point(base.x + along.y, base.y - along.x), point(base.x - along.y, base.y + along.x)];
+    svg.path("solid", &head, PathKind::Closed);
 }
