@@ -19,6 +19,8 @@ pub(crate) mod states;
 pub(crate) mod subjects;
 pub(crate) mod turns;
 
+pub(crate) use request::{Occasion, is_eventful};
+
 use super::faults::{Faults, node_at};
 use crate::{
     causality::prelude::*,

@@ -5,6 +5,7 @@
 //!   waterfall    ▬▬▬ ▬ ●          a system's story: its requests across the components
 //!   violation    ▬●▬ ▬▬ ●         the first violation: cited events and the state around them
 //!   deadlock     t1 ⇄ t2          a cycle of transactions that wait for each other
+//!   recovery     [1 … 40][41 42]  a write-ahead log: its checkpoint, the replayed and the lost records
 //!   in doubt     p1 ▬▬▬▬▬▬▬▬▬     one bar per transaction and node, faded while the node is down
 //!   doubts       ▁▂▅▇█            distribution of time in doubt
 //!   locks        ░▒█▒░ ✕          one row per key: lock utilization and conflicts
@@ -30,7 +31,7 @@
 //!
 //! A chart is drawn whenever the run's facts, history or probes provide the data it needs,
 //! regardless of the protocol. Time charts mark faults and violations, and have a caption that
-//! lists the faults. Except for the first four and `raft_logs`, they share the time axis, so they
+//! lists the faults. Except for the first five and `raft_logs`, they share the time axis, so they
 //! can be stacked and compared. Their titles state a finding and its sample size. The `plotters`
 //! dependency is private to this module; `frame` lists its pitfalls.
 
@@ -53,6 +54,7 @@ mod over_time;
 mod placement;
 mod queues;
 mod raft_logs;
+pub(super) mod recovery;
 mod saga_strips;
 mod scene;
 mod staleness;
@@ -70,7 +72,7 @@ use super::{
     event_format::OperationFormatter,
     heat_map::HeatMap,
     probes::GaugeSeries,
-    story::{Story, sequence::Sequence, waterfall::Waterfall},
+    story::{RequestStory, Story, sequence::Sequence, waterfall::Waterfall},
 };
 use crate::{
     base::{
@@ -154,8 +156,8 @@ pub fn in_doubt(run: &Run) -> Chart {
     gantt::in_doubt(run)
 }
 
-/// Returns every chart for which the run has data, with its name. If the run violates a property,
-/// its sequence diagram comes first, and then the chart that shows the violation best.
+/// Returns every chart for which the run has data, with its name. The sequence diagram comes first:
+/// that of the violation, followed by the chart that shows it best, or else that of one request.
 ///
 /// # Panics
 /// Panics if `run` was not produced from `plan`.
@@ -184,6 +186,11 @@ pub fn all(run: &Run, plan: &Plan) -> Vec<(&'static str, Chart)> {
     }
     if let Some((story, waterfall)) = story.as_ref().zip(waterfall) {
         charts.insert(0, ("waterfall", waterfall.chart(run, story)));
+    }
+
+    let story = story.or_else(|| Some(RequestStory::of(run)?.story));
+    if let Some(recovery) = story.as_ref().and_then(|story| recovery::Recovery::of(run, story)) {
+        charts.push(("recovery", recovery.chart()));
     }
     if let Some(sequence) = story.as_ref().and_then(|story| Sequence::of(run, story)) {
         charts.insert(0, ("sequence", sequence.chart()));

@@ -36,6 +36,18 @@ pub struct Highlight {
     pub text: String,
 }
 
+impl Highlight {
+    /// Returns whether a step of a story tells the same fault.
+    pub(super) fn is_told_by(&self, run: &Run, step: &Step) -> bool {
+        let Some(entry) = step.event.and_then(|event| run.entry(event)) else { return false };
+        let is_same_node =
+            step.node.is_none_or(|node| self.text.starts_with(&node_name(run, node)));
+        step.is_lasting_fault()
+            && (self.at, self.symbol) == (entry.at, symbol(entry.kind))
+            && is_same_node
+    }
+}
+
 const LINES_MAX: usize = 8;
 const DOUBTS_MAX: usize = 3;
 /// In-doubt periods that are this many times shorter than the longest are not notable.

@@ -145,7 +145,7 @@ impl SummaryWriter {
 
     /// Writes all of the full screen but its title.
     fn details(&mut self, address: &str, run: &Run, context: &SummaryContext, account: &Account) {
-        self.highlights(run);
+        self.highlights(&highlights(run));
         self.checks(run, &account.not_applicable);
         if let Some(expected) = &context.expected {
             self.expected(expected);
@@ -182,8 +182,7 @@ impl SummaryWriter {
         self.line("");
     }
 
-    fn highlights(&mut self, run: &Run) {
-        let highlights = highlights(run);
+    fn highlights(&mut self, highlights: &[Highlight]) {
         let times: Vec<String> = highlights.iter().map(format_period).collect();
         let width = times.iter().map(|time| display_width(time)).max().unwrap_or(0);
         for (highlight, time) in highlights.iter().zip(&times) {

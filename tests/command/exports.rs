@@ -13,6 +13,7 @@
 
 // Charts, compared with the trace.
 mod charts;
+mod passes;
 mod raft_logs;
 mod sequences;
 mod violations;

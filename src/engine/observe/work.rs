@@ -160,6 +160,12 @@ pub(crate) enum Work {
         text: String,
         key: Option<Scalar>,
     },
+    /// A recovery has loaded the checkpoint at this position of a write-ahead log, and has replayed
+    /// the records after it, up to `last`.
+    Replayed {
+        checkpoint: u64,
+        last: u64,
+    },
     /// A poll for changed rows: a predicate in the past tense, and the keys that it found.
     Polled {
         text: String,

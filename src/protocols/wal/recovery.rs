@@ -22,7 +22,7 @@ use super::{
 use crate::{
     base::ids::Lsn,
     blocks::journal::{self, Journal, RecoveredLog, Verify},
-    engine::storage::disk::SECTOR_BYTES,
+    engine::{observe::work::Work, storage::disk::SECTOR_BYTES},
     protocols::prelude::*,
 };
 
@@ -45,6 +45,10 @@ impl Wal {
             RecoveryError { lsn: corruption.lsn, reason: corruption.to_string() }
         })?;
         self.check_log_coverage(&log, &checkpoint)?;
+        ctx.note(|| Work::Replayed {
+            checkpoint: checkpoint.redo_lsn.0.into(),
+            last: log.last.0.into(),
+        });
         for entry in &mut log.entries {
             let change = Change::decode(&List::from(std::mem::take(&mut entry.payload)));
             self.redo(entry.lsn, change, ctx);

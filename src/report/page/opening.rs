@@ -11,10 +11,10 @@
 use crate::{
     checkers::CheckResult,
     report::{
-        charts::{self, deadlock::Deadlock},
+        charts::{self, crash_image::CrashImage, deadlock::Deadlock, recovery::Recovery},
         picture::Colour,
         prelude::*,
-        story::{Faults, Story, sequence::Sequence, waterfall::Waterfall},
+        story::{Faults, RequestStory, Story, sequence::Sequence, waterfall::Waterfall},
         svg::{escape, prose},
     },
 };
@@ -47,11 +47,14 @@ pub(super) fn section(
 
 /// Renders one request of a run without a violation, if it has any.
 pub(super) fn request_section(run: &Run, plan: &Plan) -> Option<String> {
-    let story = Story::of_request(run)?;
+    let request = RequestStory::of(run)?;
+    let story = &request.story;
+    let recovery = Recovery::of(run, story).map(|recovery| recovery.inline().concat());
     Some(format!(
-        "<section id=\"opening\">\n<h2>One request</h2>\n<div class=\"explained\">{}{}</div>\n</section>\n",
-        steps_html(run, plan, &story),
-        drawing(&sequence_drawings(run, &story)?.concat()),
+        "<section id=\"opening\">\n<h2>{}</h2>\n<div class=\"explained\">{}{}</div>\n</section>\n",
+        request.heading(),
+        steps_html(run, plan, story),
+        drawing(&(sequence_drawings(run, story)?.concat() + &recovery.unwrap_or_default())),
     ))
 }
 
@@ -93,9 +96,16 @@ fn pictures(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfall>
         (None, Some(waterfall)) => waterfall.has_overlap().then(|| waterfall.inline()),
         (None, None) => charts::state_figure(run, plan, story),
     };
-    let image = charts::crash_image::CrashImage::of(run, story).map(|image| image.inline());
-    let layouts = sequence_drawings(run, story).into_iter().chain(image).chain(state).flatten();
-    drawing(&layouts.collect::<String>())
+    // Lost records say more than the writes that they consist of.
+    let recovery = Recovery::of(run, story);
+    let image = CrashImage::of(run, story).filter(|_| !recovery.iter().any(Recovery::has_loss));
+    let layouts = [
+        sequence_drawings(run, story),
+        recovery.map(|recovery| recovery.inline()),
+        image.map(|image| image.inline()),
+        state,
+    ];
+    drawing(&layouts.into_iter().flatten().flatten().collect::<String>())
 }
 
 pub(super) fn waterfall_html(waterfall: &Waterfall) -> String {

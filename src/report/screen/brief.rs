@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   title · VIOLATED and the story · PASS or FAIL · checks · requests · run · reports · next
-//!   title · highlights · PASS or UNDECIDED · n/a · untested · waiting · requests · run · next
+//!   title · one request · highlights · PASS or UNDECIDED · n/a · untested · waiting · requests · run · next
 //! ```
 //!
 //! Other violations and inconclusive checks keep their reasons. Passing checks, costs, faults and
@@ -14,7 +14,7 @@ use super::{
         text::{pad, sanitize},
     },
     BAD, Colour, FAINT, GOOD, MARGIN, PLAIN, SummaryContext, SummaryWriter, WARNING, WIDTH,
-    explanation, screen, wrap_clipped,
+    explanation, highlights, screen, wrap_clipped,
 };
 use crate::{
     checkers::CheckResult,
@@ -31,6 +31,8 @@ use crate::{
 pub(crate) struct JudgedRun<'a> {
     pub(crate) run: &'a Run,
     pub(crate) story: Option<&'a Story>,
+    /// What a request of a run without a violation has survived.
+    pub(crate) request: Option<&'a Story>,
     pub(crate) expect: &'a Expect,
     pub(crate) met: &'a ExpectationResult,
     pub(crate) account: &'a Account,
@@ -51,7 +53,7 @@ pub(crate) fn brief_screen(
             screen.story(story, Length::Clipped);
             screen.line("");
         }
-        None => screen.highlights(run),
+        None => screen.request_and_highlights(judged),
     }
 
     screen.verdicts(judged);
@@ -82,6 +84,10 @@ pub(crate) fn verbose_screen(
     screen.title(judged.run);
     if let Some(story) = judged.story {
         screen.story(story, Length::Whole);
+        screen.line("");
+    }
+    if let Some(request) = judged.request {
+        screen.steps(request, Length::Whole);
         screen.line("");
     }
     screen.details(address, judged.run, context, judged.account);
@@ -143,6 +149,21 @@ impl SummaryWriter {
         self.steps(story, length);
     }
 
+    /// Writes the story of a request, and then the highlights that it has not told.
+    fn request_and_highlights(&mut self, JudgedRun { run, request, .. }: JudgedRun<'_>) {
+        let mut others = highlights(run);
+        if let Some(request) = request {
+            self.steps(request, Length::Clipped);
+            self.line("");
+            others
+                .retain(|highlight| !request.steps.iter().any(|it| highlight.is_told_by(run, it)));
+            if !others.is_empty() {
+                self.line(&self.paint(FAINT, "  also in this run:"));
+            }
+        }
+        self.highlights(&others);
+    }
+
     fn steps(&mut self, story: &Story, length: Length) {
         for (kind, line) in story.step_lines(length) {
             let style = match kind {
@@ -159,7 +180,7 @@ impl SummaryWriter {
     }
 
     /// Writes whether the run is as expected, and the verdicts that the story has not given.
-    fn verdicts(&mut self, JudgedRun { run, story, expect, met, account }: JudgedRun<'_>) {
+    fn verdicts(&mut self, JudgedRun { run, story, expect, met, account, .. }: JudgedRun<'_>) {
         let violations = run.judgements.iter().filter(|result| is_violated(result)).count();
         let holding = run.judgements.iter().filter(|it| it.verdict == Verdict::Holds).count();
         let is_fault_missing = account.gaps.iter().any(|gap| gap.severity == Severity::Error);

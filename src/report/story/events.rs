@@ -124,6 +124,9 @@ impl<'a> Wording<'a> {
 pub(super) fn note_step(run: &Run, note: &WorkNote) -> Option<Step> {
     let predicate = match &note.work {
         Work::Remark { text, .. } => text.clone(),
+        Work::Replayed { checkpoint, last } => {
+            return Some(super::replay::step(run, note, *checkpoint, *last));
+        }
         Work::Polled { text, keys } => format!("{text} → {}", plural(keys.len() as u64, "row")),
         _ => return None,
     };

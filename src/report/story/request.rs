@@ -1,43 +1,128 @@
-//! The steps of one client request, which the report of a run without a violation shows.
+//! The story of a run without a violation: one client request, and what it has survived.
 //!
 //! ```text
-//!   the first change that succeeded ──▶ its slice, or a system's work on it ──▶ steps
+//!   0.010s   client1 asked p to write 1 to key 1 (o1) → succeeded at 0.014s
+//!   0.030s ✖ p crashed and was down for 100ms
+//!   0.130s   p restarted, and replayed records 1 and 2
 //! ```
+//!
+//! `causality` chooses the request of a protocol. Its steps have the words of a failure's story.
 
 use super::{
     Key, Story,
     events::Wording,
     follow,
     protocol::ProtocolSlice,
-    selection::{ROOM, merge, select},
+    selection::{merge, select},
+    step::{ArrowStyle, Mark, Shape},
 };
 use crate::{
-    causality::{faults::Faults, protocol::ProtocolGraph, system::executions::REQUEST},
+    causality::{
+        faults::{Faults, node_at},
+        protocol::{Occasion, ProtocolGraph},
+        system::executions::REQUEST,
+    },
     engine::events::operations::{OpOutcome, Operation},
     report::prelude::*,
 };
 
+/// For each distance, the number of steps up to which the story takes one at that distance.
+const ROOM: [usize; 6] = [12, 12, 11, 8, 6, 4];
 /// The number of a system's steps that are shown: about as many as the story of a failure has.
-const STEPS_MAX: usize = 16;
+const SYSTEM_STEPS_MAX: usize = 16;
+/// The number of a system's requests that are searched for a fault. Each search reads the whole run.
+const SYSTEM_REQUESTS_MAX: usize = 4;
 
-impl Story {
-    /// Returns the steps of the first request that succeeded, or else of the first. A read comes
-    /// last, since it shows less of a protocol than a change does.
-    pub(in crate::report) fn of_request(run: &Run) -> Option<Self> {
-        let (index, call) = run.history.iter().enumerate().min_by_key(|(_, call)| {
+pub(crate) struct RequestStory {
+    pub(crate) story: Story,
+    pub(crate) occasion: Occasion,
+}
+
+impl RequestStory {
+    /// Returns `None` if the run has no request. It must be recorded in full.
+    pub(crate) fn of(run: &Run) -> Option<Self> {
+        if run.is_unrecorded() {
+            return None;
+        }
+        let faults = Faults::of(run);
+        let wording = Wording::of(run, &faults);
+        if run.catalog.is_system() {
+            return Self::of_system(&wording);
+        }
+
+        let (graph, slice, occasion) = ProtocolGraph::of_request(run, &faults)?;
+        let worded = ProtocolSlice::new(&graph, &slice, &wording, "");
+        let mut steps = merge(run, &select(run, worded.candidates(), &ROOM).told);
+        add_requests_of_replies(&worded, &mut steps);
+        Some(Self { story: Story::of_steps(steps), occasion })
+    }
+
+    fn of_system(wording: &Wording<'_>) -> Option<Self> {
+        let run = wording.run;
+        let met_fault = run.history.iter().filter(|call| may_have_met_fault(wording.faults, call));
+        for call in met_fault.take(SYSTEM_REQUESTS_MAX) {
+            let steps = system_steps(wording, call);
+            if steps.iter().any(|step| step.kind == StepKind::Fault) {
+                return Some(Self { story: Story::of_steps(steps), occasion: Occasion::Fault });
+            }
+        }
+
+        // A read comes last, since it shows less of a system than a change does.
+        let call = run.history.iter().min_by_key(|call| {
             let has_succeeded = matches!(call.ending, Some((_, OpOutcome::Ok(_))));
             (!has_succeeded, matches!(call.operation, Operation::Read { .. }))
         })?;
-        let faults = Faults::of(run);
-        let wording = Wording::of(run, &faults);
-
-        if run.catalog.is_system() {
-            let work = follow(run, &Key::new(REQUEST, &call.op.0.to_string()));
-            let steps = [wording.call_step(call)].into_iter().chain(work);
-            return Some(Self::of_steps(steps.take(STEPS_MAX).collect()));
-        }
-        let (graph, slice) = ProtocolGraph::of_request(run, &faults, index);
-        let candidates = ProtocolSlice::new(&graph, &slice, &wording, "").candidates();
-        Some(Self::of_steps(merge(run, &select(run, candidates, &ROOM).told)))
+        let story = Story::of_steps(system_steps(wording, call));
+        Some(Self { story, occasion: Occasion::Ordinary })
     }
+
+    /// Says which request the story follows.
+    pub(in crate::report) const fn heading(&self) -> &'static str {
+        match self.occasion {
+            Occasion::Fault => "A request that a fault hit",
+            Occasion::Refusal => "A request that was refused or compensated",
+            Occasion::Ordinary => "One request",
+        }
+    }
+}
+
+/// Returns whether a fault began while a client waited for this call.
+fn may_have_met_fault(faults: &Faults<'_>, call: &HistoryEntry) -> bool {
+    let period = call.invoked_at..=call.ending.map_or(Time::MAX, |(at, _)| at);
+    faults.all.iter().any(|fault| period.contains(&fault.entry.at))
+}
+
+fn system_steps(wording: &Wording<'_>, call: &HistoryEntry) -> Vec<Step> {
+    let work = follow(wording.run, &Key::new(REQUEST, &call.op.0.to_string()));
+    [wording.call_step(call)].into_iter().chain(work).take(SYSTEM_STEPS_MAX).collect()
+}
+
+/// Draws the message that each reply answers, unless a step has it among its repetitions.
+fn add_requests_of_replies(worded: &ProtocolSlice<'_>, steps: &mut [Step]) {
+    for index in 0..steps.len() {
+        let arrows = steps[index].marks.iter().chain(&steps[index].inputs);
+        let receipts = arrows.filter_map(|reply| request_behind(worded.graph, reply));
+        let mut requests: Vec<Mark> = receipts.map(|it| worded.message_mark(it)).collect();
+        requests.retain(|request| !steps.iter().any(|step| is_repetition(request, step)));
+        steps[index].inputs.splice(..0, requests);
+    }
+}
+
+fn is_repetition(arrow: &Mark, step: &Step) -> bool {
+    let is_alike = |mark: &Mark| mark.shape == arrow.shape && mark.label.starts_with(&arrow.label);
+    step.until.is_some_and(|until| (step.at..=until).contains(&arrow.at))
+        && step.marks.iter().any(is_alike)
+}
+
+/// Returns the receipt that made a node send an arrow, if it came from the arrow's receiver.
+fn request_behind<'a>(graph: &ProtocolGraph<'a>, reply: &Mark) -> Option<&'a TraceEntry> {
+    let Shape::Arrow { from, to, style: ArrowStyle::Message | ArrowStyle::Lost } = reply.shape
+    else {
+        return None;
+    };
+    let entry = graph.run.entry(reply.event?)?;
+    let input = graph.turns.input(entry.cause)?;
+    let is_request = (input.kind, input.who, input.peer) == (TraceKind::Deliver, from, to);
+    let is_between_nodes = from != to && node_at(graph.run, to).is_some();
+    (is_request && is_between_nodes).then_some(input)
 }

@@ -47,7 +47,7 @@ fn pictures(report: &str) -> String {
     format!("<div {}</div>", between(report, "<div class=\"drawing\"", "</div>")[0])
 }
 
-fn with_class<'a>(root: Node<'a, 'a>, class: &str) -> Vec<Node<'a, 'a>> {
+pub(super) fn with_class<'a>(root: Node<'a, 'a>, class: &str) -> Vec<Node<'a, 'a>> {
     let has_class = |node: &Node<'_, '_>| {
         node.attribute("class").is_some_and(|own| own.split(' ').any(|it| it == class))
     };
@@ -104,7 +104,7 @@ fn a_view_of_the_state_follows_only_where_it_says_more() {
         ("two_phase_commit/first_failure", &[][..]),
         ("system/dual_write", &[]),
         ("system/lost_deposit", &["<title>Waterfall"]),
-        ("wal/first_failure", &["<title>The crash of p", "synced at p"]),
+        ("wal/first_failure", &["its recovery replayed", "synced at p"]),
         ("raft/figure_8", &["<title>The log of each node"]),
         ("locking/a_paused_holder_writes_late", &["holds the lease"]),
     ] {

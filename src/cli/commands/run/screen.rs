@@ -2,18 +2,19 @@
 //!
 //! ```text
 //!   --trace ──▶ the timeline, and then:
-//!   its story or its highlights, and the verdict        --verbose ──▶ every verdict, cost and fault
+//!   its story, or a request and the highlights; the verdict      --verbose ──▶ every verdict, cost and fault
 //!   --follow ──▶ the steps of one key and the verdicts, in place of both
 //! ```
 
 use super::{ScenarioRunner, expectation, hints};
 use crate::{
+    causality::protocol::{Occasion, is_eventful},
     cli::support::shell::shell_path,
     engine::sim::runner::StopReason,
     manual::preset::{footer, omissions_footer},
     report::{
         screen::{JudgedRun, SummaryContext, brief_screen, verbose_screen, verdict_text},
-        story::{Key, Story, can_explain, follow, step_lines},
+        story::{Key, RequestStory, Story, can_explain, follow, step_lines},
         timeline::{TimelineOptions, complete_timeline},
     },
     scenario::{accounting::Account, plan::ExpectationResult, presets, run::Run},
@@ -22,6 +23,8 @@ use std::path::Path;
 
 /// The number of lines of the timeline that a run that hangs shows without `--trace`.
 const LINES_BEFORE_HANG: usize = 20;
+/// A longer pass is not recorded for its story, so that its summary costs only one outlined run.
+const REQUEST_STORY_EVENTS_MAX: u64 = 50_000;
 
 impl ScenarioRunner<'_> {
     pub(super) fn print_screen(
@@ -45,7 +48,8 @@ impl ScenarioRunner<'_> {
             let last = &lines[lines.len().saturating_sub(LINES_BEFORE_HANG)..];
             environment.print(&format!("{}\n\n", last.join("\n")));
         }
-        let judged = JudgedRun { run, story: None, expect: &plan.expect, met, account };
+        let judged =
+            JudgedRun { run, story: None, request: None, expect: &plan.expect, met, account };
         match &self.arguments.follow {
             Some(key) if !run.is_unrecorded() => self.print_key(judged, key),
             _ => self.print_summary(judged, reports),
@@ -64,7 +68,8 @@ impl ScenarioRunner<'_> {
             SummaryContext { expected, reproduce: self.next_command(run, met), reports };
         let address = self.address();
         let story = Story::of(run).filter(|_| can_explain(run));
-        let judged = JudgedRun { story: story.as_ref(), ..judged };
+        let request = story.is_none().then(|| self.request_story(run)).flatten();
+        let judged = JudgedRun { story: story.as_ref(), request: request.as_ref(), ..judged };
 
         // A run that broke off, or that checks nothing, has no verdict to lead with.
         let is_complete = run.end.outcome == StopReason::Finished && !run.has_panicked();
@@ -83,6 +88,18 @@ impl ScenarioRunner<'_> {
         let keys = story.iter().flat_map(|story| &story.keys);
         let commands: Vec<_> = keys.map(|key| self.follow_command(key)).collect();
         self.environment.print(&brief_screen(&address, judged, &context, &commands));
+    }
+
+    /// Returns the story of a request that a fault hit, or that was refused. A system's steps are too
+    /// many for a summary, and `--follow` prints them.
+    fn request_story(&self, run: &Run) -> Option<Story> {
+        let is_complete = run.end.outcome == StopReason::Finished && !run.has_panicked();
+        let is_short = run.counters.events <= REQUEST_STORY_EVENTS_MAX;
+        if !is_complete || !is_short || run.catalog.is_system() || !is_eventful(run) {
+            return None;
+        }
+        let request = RequestStory::of(&*self.recorded(run)?)?;
+        (request.occasion != Occasion::Ordinary).then_some(request.story)
     }
 
     fn follow_command(&self, key: &Key) -> (&'static str, String) {

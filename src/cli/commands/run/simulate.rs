@@ -3,7 +3,8 @@
 //! ```text
 //!   --trace, --report, --export, … ──▶ full recording ── too large ──▶ rerun for the verdicts
 //!   the summary alone ───────────────▶ outline ── panic or stall ──▶ rerun with the last handler
-//!                                              └─ violation ──▶ rerun in full, for its story
+//!                                              ├─ violation ──▶ rerun in full, for its story
+//!                                              └─ a short pass with a fault ──▶ the same
 //! ```
 //!
 //! A user's program is always recorded in full: its runs are short, and a rerun would repeat its
@@ -24,6 +25,7 @@ use crate::{
         run::Run,
     },
 };
+use std::borrow::Cow;
 
 impl ScenarioRunner<'_> {
     /// Runs the seed. A panic is returned as its message, with the run up to it; `runner` holds an
@@ -47,13 +49,7 @@ impl ScenarioRunner<'_> {
                 Ok(self.with_last_handler(run))
             }
             Ok(run) if has_violation(&run) && !runner.has_dropped_signals() => {
-                let events = Some(run.counters.events);
-                let recorded = catch_panic(|| story::record(&self.file.plan, seed, events));
-                Ok(recorded
-                    .ok()
-                    .flatten()
-                    .filter(|recorded| recorded.hash == run.hash)
-                    .unwrap_or(run))
+                Ok(self.record(&run).unwrap_or(run))
             }
             Ok(run) => {
                 if runner.has_dropped_signals() {
@@ -66,6 +62,20 @@ impl ScenarioRunner<'_> {
                 Ok(run)
             }
         }
+    }
+
+    /// Returns a run of `simulate` with all its entries, unless it is too long to record for a story.
+    pub(super) fn recorded<'r>(&self, run: &'r Run) -> Option<Cow<'r, Run>> {
+        match self.needs_full_recording() {
+            true => Some(Cow::Borrowed(run)),
+            false => self.record(run).map(Cow::Owned),
+        }
+    }
+
+    fn record(&self, outlined: &Run) -> Option<Run> {
+        let events = Some(outlined.counters.events);
+        let recorded = catch_panic(|| story::record(&self.file.plan, outlined.seed, events));
+        recorded.ok().flatten().filter(|recorded| recorded.hash == outlined.hash)
     }
 
     fn needs_full_recording(&self) -> bool {
