@@ -248,12 +248,15 @@ impl<'p> Worker<'p> {
         (result, reports.map(ReportHasher::end))
     }
 
-    /// Adds the first differing event and the likely causes, if the scenario runs a program.
+    /// Adds the first differing event and the likely causes.
     fn explain(&self, seed: Seed, difference: String) -> String {
         match nondeterminism::find(self.plan, seed, self.catch) {
             Some(explained) => explained,
             None if self.plan.catalog.runs_program => format!("{difference}; {LIKELY_CAUSES}"),
-            None => difference,
+            None if self.plan.catalog.uses_processes() => difference,
+            None => {
+                nondeterminism::locate_in_seed(self.plan, seed, self.catch).unwrap_or(difference)
+            }
         }
     }
 

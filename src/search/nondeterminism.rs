@@ -1,4 +1,4 @@
-//! Checks that a user's program repeats a run, and explains where it does not.
+//! Checks that a user's program or protocol repeats a run, and explains where it does not.
 //!
 //! ```text
 //!   seed ──▶ this thread's child ──▶ a b c d …
@@ -29,6 +29,12 @@ pub(super) const LIKELY_CAUSES: &str = "likely causes: state in a library that o
     run, the order of a set of objects, an address such as `id(x)`, files, process ids, or real entropy, clocks, threads or \
     sockets (in Python, those of an extension module)";
 
+const PROTOCOL_CAUSES: &str = "likely causes: the order of a `HashMap` or `HashSet`, a `static` that \
+    outlives a run, an address, or real entropy, clocks or threads, also in a library";
+
+/// The number of reruns that search for a difference. The order of a small set is often the same.
+const RERUNS_MAX: usize = 8;
+
 const SQL_CAUSES: &str = "likely causes: the real clock, as in 'now'::timestamptz or in SQL that a routine \
     builds, transaction or process ids, or the random bytes of an extension";
 
@@ -56,22 +62,10 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
             "the SQL is not deterministic: two runs get different results from `{statement}`; {SQL_CAUSES}"
         ));
     }
-    let entries = &one.run.entries;
-    let others = &other.run.entries;
-    let same = entries.iter().zip(others).take_while(|(one, other)| one.word == other.word).count();
-    let difference = if same < entries.len().max(others.len()) {
-        let [first, second] = [entries, others].map(|entries| describe(plan, entries.get(same)));
-        let texts = [entries, others].map(|entries| entries.get(same).map_or("", |it| &*it.text));
-        // A trace abbreviates statements, and a description clips the trace's text.
-        let texts = requests.map_or(texts, |requests| requests.map(|request| request.whole));
-        let event = format!("two runs first differ at event #{}", same + 1);
-        match around_difference(texts).filter(|_| first == second) {
-            Some([one, other]) => {
-                format!("{event}, {first}: it has `{one}` in one, `{other}` in the other")
-            }
-            None if first == second => format!("{event}, {first}, in bytes that are not shown"),
-            None => format!("{event}: {first} in one, {second} in the other"),
-        }
+    // A trace abbreviates statements, and a description clips the trace's text.
+    let statements = requests.map(|requests| requests.map(|request| request.whole));
+    let difference = if let Some(event) = differing_event(plan, &one.run, &other.run, statements) {
+        event
     } else if let Some(difference) = differing_report(plan, &one.run, &other.run) {
         difference
     } else if one.fingerprints() != other.fingerprints() {
@@ -82,6 +76,54 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
     Some(match plan.catalog.runs_program {
         true => format!("the program is not deterministic: {difference}; {LIKELY_CAUSES}"),
         false => format!("the SQL is not deterministic: {difference}; {SQL_CAUSES}"),
+    })
+}
+
+/// Repeats a recorded run until a rerun has other events, and describes the first of them.
+pub(crate) fn locate(
+    plan: &Plan,
+    run: &Run,
+    rerun: &mut dyn FnMut() -> Option<Run>,
+) -> Option<String> {
+    let mut reruns = std::iter::from_fn(rerun).take(RERUNS_MAX);
+    let other = reruns.find(|other| other.hash != run.hash && !run.is_unrecorded())?;
+    let event = differing_event(plan, run, &other, None)?;
+    let causes = if plan.catalog.runs_program { LIKELY_CAUSES } else { PROTOCOL_CAUSES };
+    Some(format!("{} is not deterministic: {event}; {causes}", plan.protocol))
+}
+
+/// Like [`locate`], for a seed that has not been recorded yet.
+pub(super) fn locate_in_seed(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<String> {
+    let mut record = || {
+        let captured = CapturedRun::of(plan, seed, catch);
+        (captured.panic.as_deref() != Some(CANCELLED_MESSAGE)).then_some(captured.run)
+    };
+    locate(plan, &record()?, &mut record)
+}
+
+/// Describes the first event in which two runs differ. `texts` replace those of the two events.
+fn differing_event(
+    plan: &Plan,
+    one: &Run,
+    other: &Run,
+    texts: Option<[&str; 2]>,
+) -> Option<String> {
+    let entries = &one.entries;
+    let others = &other.entries;
+    let same = entries.iter().zip(others).take_while(|(one, other)| one.word == other.word).count();
+    if same == entries.len().max(others.len()) {
+        return None;
+    }
+
+    let [first, second] = [entries, others].map(|entries| describe(plan, entries.get(same)));
+    let own_texts = [entries, others].map(|entries| entries.get(same).map_or("", |it| &*it.text));
+    let event = format!("two runs first differ at event #{}", same + 1);
+    Some(match around_difference(texts.unwrap_or(own_texts)).filter(|_| first == second) {
+        Some([one, other]) => {
+            format!("{event}, {first}: it has `{one}` in one, `{other}` in the other")
+        }
+        None if first == second => format!("{event}, {first}, in bytes that are not shown"),
+        None => format!("{event}: {first} in one, {second} in the other"),
     })
 }
 
@@ -142,7 +184,11 @@ fn describe(plan: &Plan, entry: Option<&TraceEntry>) -> String {
     };
     let mut place = plan.catalog.endpoint(*who);
     if who != peer {
-        place += &format!(" with {}", plan.catalog.endpoint(*peer));
+        let preposition = match kind {
+            TraceKind::Deliver | TraceKind::End => "from",
+            _ => "to",
+        };
+        place += &format!(" {preposition} {}", plan.catalog.endpoint(*peer));
     }
     let text: String = text.chars().take(TEXT_MAX).collect();
     let event = format!("{} {text}", format!("{kind:?}").to_lowercase());

@@ -16,7 +16,10 @@ mod simulate;
 
 use self::{export::ExportFormat, hints::event_limit_message, simulate::Aborted};
 use crate::{
-    base::{text::plural::plural, time::Time},
+    base::{
+        text::{plural::plural, sanitize::sanitize},
+        time::Time,
+    },
     blueprint::coverage::situations::Situations,
     checkers::Verdict,
     cli::{
@@ -39,7 +42,7 @@ use crate::{
     },
     engine::{
         api::program::FAILURE_PREFIX,
-        observe::trace::ENGINE_EPOCH,
+        observe::trace::{ENGINE_EPOCH, Recording},
         sim::{
             progress::{Place, is_hang, with_trap},
             runner::StopReason,
@@ -65,6 +68,7 @@ use crate::{
     search::{
         divergence::summarize_events,
         fingerprint::PANIC,
+        nondeterminism,
         recording::{Provenance, RecordedRun},
         sweep_stats::NONDETERMINISM,
         verdict::{is_checker_panic, is_internal_panic, panicked_invariant},
@@ -333,7 +337,8 @@ impl ScenarioRunner<'_> {
         if self.arguments.verify_determinism
             && let Err(difference) = verify_determinism(plan, &mut runner, &run)
         {
-            self.environment.eprint(&format!("error: {}@{seed}: {difference}\n", plan.name));
+            let shown = sanitize(&difference);
+            self.environment.eprint(&format!("error: {}@{seed}: {shown}\n", plan.name));
             return self.report_divergence(difference, suite, results);
         }
         let mut untested = self.untested(&runner, &run);
@@ -690,6 +695,12 @@ fn verify_determinism(plan: &Plan, runner: &mut Runner<'_>, run: &Run) -> Result
         let again = runner.simulation().trace().prefixes();
         let same = prefixes.iter().zip(again).take_while(|(one, other)| one == other).count();
         let first = same as u64 * u64::from(stride);
+
+        let mut rerun = || catch_panic(|| runner.run(run.seed, Recording::Full)).ok();
+        if let Some(located) = nondeterminism::locate(plan, run, &mut rerun) {
+            return Err(located);
+        }
+        // Only the unrecorded rerun differs, and it has no events to compare.
         Err(format!(
             "a rerun {how} gave a different trace hash: {hash:032x} instead of {:032x}; the \
              first difference is within {stride} after #{first} (epoch {ENGINE_EPOCH})",

@@ -11,15 +11,19 @@
 //! since later differences follow from them.
 
 use crate::{
-    base::text::plural::plural,
+    base::text::{plural::plural, sanitize::sanitize},
     cli::{
         prelude::*,
         support::{panics::catch_panic, threads::is_interrupted},
     },
-    engine::{observe::trace::TraceKind, sim::runner::StopReason},
+    engine::{
+        observe::trace::{Recording, TraceKind},
+        sim::runner::StopReason,
+    },
     report::event_format::{EventFormatter, clipped},
-    search::divergence::{
-        Divergence, EventEquality, EventSummary, first_difference, summarize_events,
+    search::{
+        divergence::{Divergence, EventEquality, EventSummary, first_difference, summarize_events},
+        nondeterminism,
     },
 };
 use std::fmt::Write as _;
@@ -37,11 +41,15 @@ pub(crate) fn ensure_repeatable(plan: &Plan, run: &Run) -> Result<(), String> {
     if runner.simulation().trace().hash() == run.hash || is_interrupted() {
         return Ok(());
     }
-    Err(format!(
-        "{}@{}: no page was written, because {} is not deterministic: a rerun has other events. \
-         Look for OS entropy, the wall clock, hash order and global state",
-        run.name, run.seed, plan.protocol
-    ))
+    let mut rerun = || catch_panic(|| plan.runner().run(run.seed, Recording::Full)).ok();
+    let reason = nondeterminism::locate(plan, run, &mut rerun).unwrap_or_else(|| {
+        format!(
+            "{} is not deterministic: a rerun has other events. Look for OS entropy, the wall \
+             clock, hash order and global state",
+            plan.protocol
+        )
+    });
+    Err(format!("{}@{}: no page was written, because {}", run.name, run.seed, sanitize(&reason)))
 }
 
 /// Describes every event of a run, in the wording stored in recordings.
