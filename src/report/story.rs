@@ -12,6 +12,7 @@
 
 mod account;
 mod deliveries;
+mod endless;
 mod events;
 mod exchanges;
 mod faults;
@@ -231,6 +232,7 @@ impl Story {
         if is_scripted {
             told.extend(needed::requests(&wording, &told));
         }
+        told.extend(endless::step(run));
         let file_crash = storage::add_steps(&wording, witness, &mut told);
         let steps = selection::merge(run, &selection::in_order(told));
         assert!(steps.is_sorted_by_key(|step| step.at), "a story is in the order of time");

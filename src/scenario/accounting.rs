@@ -18,6 +18,7 @@
 
 mod checks;
 mod deadlines;
+mod endless;
 mod faults;
 mod follow_ups;
 mod heartbeat;
@@ -36,6 +37,7 @@ pub(super) use self::{
     deadlines::strict_checkers, overload::check_overload, settings::ineffective_settings,
 };
 pub(crate) use self::{
+    endless::EndlessExchange,
     longer_run::LongerRun,
     not_tried::{NextSearch, NotTried},
     omitted_steps::{OmittedStep, reached_omissions, reached_steps},
@@ -53,6 +55,7 @@ use crate::{
     blueprint::coverage::{ModelCoverage, findings::ModelFinding, situations::Situations},
     engine::{
         clients::{RequestStream, StoppedClient},
+        observe::outline::NO_TEXT,
         sim::runner::{RunSummary, Simulation, StopReason},
     },
     scenario::prelude::*,
@@ -336,6 +339,17 @@ impl Account {
             let with_seed = |gap| Gap { seed: Some(seed.0), ..gap };
             self.gaps.extend(Gap::of_warnings(plan, &warnings).map(with_seed));
         }
+    }
+
+    /// Runs one seed of a sweep of a user's protocol, and adds a warning if its nodes never get quiet.
+    pub(crate) fn add_endless_exchange(&mut self, plan: &Plan, seed: Seed) {
+        if !plan.catalog.is_users {
+            return;
+        }
+        let run = plan.runner().run_outlined(seed, NO_TEXT);
+        let warnings = Vec::from_iter(EndlessExchange::of(&run).map(|it| it.warning(plan)));
+        let with_seed = |gap| Gap { seed: Some(seed.0), ..gap };
+        self.gaps.extend(Gap::of_warnings(plan, &warnings).map(with_seed));
     }
 
     /// Runs these seeds under broad chaos, and adds a warning if most complete little of their work.

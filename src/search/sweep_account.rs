@@ -124,6 +124,7 @@ pub(crate) fn of_sweep(
     if let Some(first) = header.seeds.block(0).next().filter(|_| may_rerun) {
         // The sweep has reported any panic.
         _ = catch(&mut || account.add_stopped_requests(plan, first));
+        _ = catch(&mut || account.add_endless_exchange(plan, first));
         if result.tally.failing == 0 && result.tally.seeds >= STARVATION_SEEDS as u64 {
             let seeds: Vec<_> = header.seeds.block(0).take(STARVATION_SEEDS).collect();
             _ = catch(&mut || account.add_starvation(plan, &seeds));

@@ -60,7 +60,8 @@ use crate::{
     },
     scenario::{
         accounting::{
-            Account, LongerRun, NotApplicable, Untested, reached_omissions, reached_steps,
+            Account, EndlessExchange, LongerRun, NotApplicable, Untested, reached_omissions,
+            reached_steps,
         },
         custom_history::without_citation_text,
         plan::{ExpectationResult, NO_CHECKS_TEXT, Runner, is_unexercised},
@@ -440,6 +441,11 @@ impl ScenarioRunner<'_> {
         };
         if run.end.outcome != StopReason::Finished {
             untested.warnings.clear();
+        }
+        if let Some(outlined) = EndlessExchange::of(run) {
+            // An outline lacks the start of the exchange.
+            let whole = self.recorded(run).and_then(|recorded| EndlessExchange::of(&recorded));
+            untested.warnings.push(whole.unwrap_or(outlined).warning(&self.file.plan));
         }
         untested
     }

@@ -155,7 +155,8 @@ codes! {
          The bug is in the protocol, not in the scenario; the same seed repeats it. `report` \
          shows the run up to the panic, and `shrink` minimizes it. Code that loops, waits for a lock \
          or overflows its stack ends the command, and `run` of its seed names the handler. If that \
-         code is only slow, raise `--handler-timeout`."
+         code is only slow, raise `--handler-timeout`. As a warning: nodes answer each other until \
+         the run ends, without a timer or a request."
 }
 
 impl fmt::Display for Code {
