@@ -8,6 +8,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+mod habits;
+mod settings;
+
 use crate::subprocess;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
