@@ -197,8 +197,10 @@ fn the_gallery_and_a_sweep_report_fit_every_screen() {
     inspector.inspect_file(&root().join("reports/gallery/index.html"));
     let (width, height) = SCREENS[1];
     browser.size(width, height);
-    let length = browser.script("return document.documentElement.scrollHeight");
-    assert!(length.as_u64() <= Some(3 * u64::from(height)), "the gallery is {length} px high");
+    let scale = browser.script(
+        "return Math.min(...[...document.images].map((it) => it.width / it.getAttribute('width')))",
+    );
+    assert!(scale.as_f64() >= Some(0.65), "a picture of the gallery is scaled by {scale}");
     inspector.assert_no_fault();
 }
 

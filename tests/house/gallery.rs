@@ -2,10 +2,13 @@
 //!
 //! ```text
 //!   scenarios, studies ──▶ a grid of cards, charts, reports ──equal?──▶ reports/gallery/
+//!                      └─▶ `readme`: the core protocols ─────────────────▶ reports/README.md
 //! ```
 //!
 //! `SPLITBRAIN_BLESS=1 .ci/run figures` regenerates it; review the pictures afterwards.
 //! An unexplained change is a bug in the engine or in a chart. A file that is not generated also fails.
+
+mod readme;
 
 use crate::repository::read_file;
 use splitbrain::{
@@ -90,6 +93,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 extent: Extent::Chart,
             },
             GalleryRun {
+                scenario: "scenarios/two_phase_commit/participant_crashes_prepared.ron",
+                seed: 1,
+                what: "A participant crashes after it has synced its vote. It finds the vote in its \
+                       log, asks for the decision, and aborts like the coordinator.",
+                face: "sequence",
+                extent: Extent::ReportAndChart,
+            },
+            GalleryRun {
                 scenario: "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron",
                 seed: 1,
                 what: "The coordinator crashes before its decision is durable, and three \
@@ -124,6 +135,13 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "A write reaches two of three replicas, and a later read asks only the third.",
                 face: "sequence",
                 extent: Extent::Chart,
+            },
+            GalleryRun {
+                scenario: "scenarios/quorum/read_repair_heals.ron",
+                seed: 1,
+                what: "A partition keeps a write from one replica, and a later read repairs it.",
+                face: "sequence",
+                extent: Extent::ReportAndChart,
             },
             GalleryRun {
                 scenario: "scenarios/quorum/partial_quorums_are_stale.ron",
@@ -177,6 +195,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 extent: Extent::Chart,
             },
             GalleryRun {
+                scenario: "scenarios/wal/a_torn_tail_is_cut.ron",
+                seed: 1,
+                what: "The server crashes in the middle of its writes. Its recovery replays the \
+                       log, with every write that it had acknowledged.",
+                face: "recovery",
+                extent: Extent::ReportAndChart,
+            },
+            GalleryRun {
                 scenario: "scenarios/wal/a_lying_sync_loses.ron",
                 seed: 1,
                 what: "The disk acknowledges fsync without persisting the data, so a crash \
@@ -217,6 +243,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 extent: Extent::Chart,
             },
             GalleryRun {
+                scenario: "scenarios/saga_orchestration/service_dies_mid_step.ron",
+                seed: 1,
+                what: "A service crashes in the middle of its step. The orchestrator repeats the \
+                       call until the service is back, and the saga completes.",
+                face: "sequence",
+                extent: Extent::ReportAndChart,
+            },
+            GalleryRun {
                 scenario: "scenarios/saga_orchestration/dirty_read.ron",
                 seed: 1,
                 what: "One saga reads a stock level that includes another saga's reservation, \
@@ -244,6 +278,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                        neither completes nor compensates.",
                 face: "violation",
                 extent: Extent::Chart,
+            },
+            GalleryRun {
+                scenario: "scenarios/saga_choreography/consumer_dies_mid_event.ron",
+                seed: 1,
+                what: "A service crashes while it handles an event. The broker delivers the event \
+                       again, and the saga completes.",
+                face: "sequence",
+                extent: Extent::ReportAndChart,
             },
             GalleryRun {
                 scenario: "scenarios/saga_choreography/broker_down.ron",
@@ -466,7 +508,7 @@ const STUDIES: [(&str, u32); 12] = [
 ];
 
 /// The size limit of the whole gallery.
-const BYTES_MAX: usize = 3_000_000;
+const BYTES_MAX: usize = 5_000_000;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -510,8 +552,9 @@ struct Card {
     title: String,
     /// The markup above the title.
     subject: String,
-    /// The path of its picture.
+    /// The path of its picture, and its size as attributes.
     picture: String,
+    size: String,
     /// The rest is folded.
     description: String,
     command: String,
@@ -521,14 +564,14 @@ struct Card {
 
 impl Card {
     fn html(&self) -> String {
-        let Self { id, subject, picture, description, .. } = self;
+        let Self { id, subject, picture, size, description, .. } = self;
         let title = escaped(&self.title);
         let target = &self.links[0].1;
         let link = |(name, path): &(String, String)| format!("<a href=\"{path}\">{name}</a>");
         let links: Vec<String> = self.links.iter().map(link).collect();
         format!(
-            "<article id=\"{id}\">\n<a href=\"{target}\"><img src=\"{picture}\" alt=\"\" loading=\"lazy\">\
-             <h3>{title}</h3></a>\n<details><summary>{subject}</summary>\n<p>{description}</p>\n\
+            "<article id=\"{id}\">\n<a href=\"{target}\"><h3>{title}</h3>\
+             <img src=\"{picture}\" {size} alt=\"\" loading=\"lazy\"></a>\n<details><summary>{subject}</summary>\n<p>{description}</p>\n\
              <p><code>{}</code></p>\n<p>{}</p></details>\n</article>\n",
             self.command,
             links.join(" · "),
@@ -580,11 +623,21 @@ fn add_run_files(files: &mut Files, entry: &GalleryRun) -> Card {
         title: plan.title.clone(),
         subject: format!("{} {verdict}", run.protocol),
         picture: format!("{folder}/{face}.svg"),
+        size: size_of(&chart.svg),
         id: folder,
         description: (*what).to_owned(),
         command,
         links,
     }
+}
+
+/// Returns the size of a picture as attributes, so that a link finds its card before the pictures load.
+fn size_of(svg: &str) -> String {
+    let attribute = |name: &str| {
+        let value = between(svg, &format!(" {name}=\""), "\"").expect("the SVG has a size");
+        format!("{name}=\"{value}\"")
+    };
+    format!("{} {}", attribute("width"), attribute("height"))
 }
 
 fn escaped(text: &str) -> String {
@@ -638,6 +691,7 @@ fn add_study_files(files: &mut Files, study: &str, seeds: u32) -> Card {
         title: title.to_owned(),
         subject: "Study".to_owned(),
         picture: format!("study-{study}/chart.svg"),
+        size: size_of(&files[&format!("study-{study}/chart.svg")]),
         description: format!("{seeds} seeds per point."),
         command: format!("splitbrain study {study} -n {seeds}"),
         links,

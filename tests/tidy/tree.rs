@@ -79,6 +79,7 @@ pub(crate) fn scenarios() -> Vec<String> {
 pub(crate) fn non_generated_files() -> Vec<String> {
     let mut files = files_below("");
     files.extend(files_below("reports/gallery"));
+    files.push("reports/README.md".to_owned());
     files
 }
 
