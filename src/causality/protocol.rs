@@ -24,6 +24,8 @@ pub(crate) mod subjects;
 mod symptoms;
 pub(crate) mod turns;
 
+pub(crate) use request::{Occasion, is_eventful};
+
 use super::faults::{Faults, node_at};
 use crate::{
     causality::prelude::*,

@@ -12,6 +12,7 @@
 
 mod account;
 mod deliveries;
+mod endless;
 mod events;
 mod exchanges;
 mod faults;
@@ -23,6 +24,7 @@ mod lines;
 mod needed;
 mod protocol;
 mod protocol_turns;
+mod replay;
 mod request;
 mod responses;
 mod selection;
@@ -40,6 +42,8 @@ pub(super) use file_names::{describe_series, is_same_series};
 pub(crate) use follow::follow;
 pub(crate) use key::Key;
 pub(crate) use lines::{Length, step_lines};
+pub(super) use replay::describe_records;
+pub(crate) use request::RequestStory;
 pub(super) use setup::safeguard;
 pub(crate) use step::{Step, StepKind};
 
@@ -256,6 +260,7 @@ impl Story {
         if is_scripted {
             told.extend(needed::requests(&wording, &told));
         }
+        told.extend(endless::step(run));
         let file_crash = storage::add_steps(&wording, witness, &mut told);
         let told = selection::make_room(run, told, &mut untold);
         let steps = selection::merge(run, &told);
