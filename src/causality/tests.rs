@@ -42,7 +42,7 @@ fn the_witness_cites_its_events() {
         "wal/first_failure",
         "the witness",
         EdgeKind::Cited,
-        "p began serving with its log up to position 0",
+        "p began serving with its log up to record 0",
     );
 }
 
@@ -72,7 +72,7 @@ fn a_message_leads_to_its_sender() {
         "quorum/first_failure",
         "client2 asked c2 to read key 0 (o2) → returned 0 at 0.054s",
         EdgeKind::Message,
-        "r3 sent State(o2, []) to c2",
+        "r3 sent State(o2, no value) to c2",
     );
     assert_edge(
         "system/visibility_timeout",
@@ -142,7 +142,7 @@ fn a_wait_leads_to_the_lock_or_the_last_message() {
         "saga_orchestration/forward_without_goods",
         "the witness",
         EdgeKind::WaitsFor,
-        "inventory sent Refused(step 1 of saga 1) to orchestrator",
+        "inventory sent Refused inventory (saga 1) to orchestrator",
     );
 }
 
@@ -150,7 +150,7 @@ fn a_wait_leads_to_the_lock_or_the_last_message() {
 fn a_step_leads_to_the_fault_that_interrupted_it() {
     assert_edge(
         "wal/first_failure",
-        "p began serving with its log up to position 0",
+        "p began serving with its log up to record 0",
         EdgeKind::InterruptedBy,
         "p crashed and was down for 50ms",
     );
@@ -179,5 +179,45 @@ fn the_witness_leads_to_an_election() {
         "the witness",
         EdgeKind::SharedState,
         "n1 became the leader of term 2, with a log up to index 1 of term 1",
+    );
+}
+
+#[test]
+fn a_read_leads_to_the_message_that_had_not_yet_arrived() {
+    assert_edge(
+        "quorum/partial_quorums_are_stale",
+        "client1 asked c2 to read key 10 (o35) → returned 16 at 0.180s",
+        EdgeKind::MissedWrite,
+        "r3 had not yet received Store(o33, key 10, value 17) from c2",
+    );
+}
+
+#[test]
+fn a_request_leads_to_the_partition_that_blocked_its_messages() {
+    assert_edge(
+        "raft/figure_8",
+        "client1 asked n0 to write 1 to key 0 (o1) → timed out (outcome unknown) at 0.135s",
+        EdgeKind::InterruptedBy,
+        "a partition blocked messages from n0 to n2, n3 and n4 for 10ms",
+    );
+}
+
+#[test]
+fn a_message_of_a_stream_leads_to_its_lost_neighbour() {
+    assert_edge(
+        "raft/figure_8",
+        "n2 sent AppendEntriesReply term 3, matches up to 2 to n0",
+        EdgeKind::MissedWrite,
+        "AppendEntries term 3, commit 0, after 2@1: [no-op@3] from n0 to n2 was lost",
+    );
+}
+
+#[test]
+fn the_witness_leads_to_the_loss_behind_a_timeout() {
+    assert_edge(
+        "retry_storm/lost_probes_keep_a_breaker_open",
+        "the witness",
+        EdgeKind::SharedState,
+        "Request(o503, deadline 8.717s, call 503) from front1 to gateway was lost",
     );
 }

@@ -81,7 +81,7 @@ fn each_sample_node_log_passes_but_fails_after_a_one_line_edit() {
             &read_file("book/samples/nodes/recovery.jsonl"),
             [r#""Recovered":1"#, r#""Recovered":0"#],
             &["recovery.prefix", "recovery.acknowledged"],
-            "store recovered up to LSN 0 at 7ms; key x holds blue, but the log has no write \
+            "store recovered up to record 0 at 7ms; key x holds blue, but the log has no write \
              to it",
         ),
     ];

@@ -45,7 +45,6 @@ impl<'a> ProtocolGraph<'a> {
             Vertex::Omitted(event) => {
                 self.turn_edges(event).into_iter().chain(self.crash_that_undid(event)).collect()
             }
-            Vertex::Note(index) => self.loss_behind_timeout(self.run.record().work[index].event),
             Vertex::Forgotten(signal) | Vertex::Unsynced(signal) => {
                 let crash = self.crash_after(self.statement(signal));
                 Vec::from_iter(crash.map(|(crash, _)| EdgeKind::InterruptedBy.to(crash)))

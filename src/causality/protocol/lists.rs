@@ -1,8 +1,9 @@
 //! The edges to the changes of a list in a node's state, such as a replicated log.
 //!
 //! ```text
-//!   a cited turn ──▶ the last truncation ──▶ the append of the first item that it removed
-//!                                        └─▶ that of the last item that it kept ──▶ a lost message
+//!   a cited turn ─┬─▶ the last truncation
+//!                 ├─▶ the append of the first item that it removed
+//!                 └─▶ that of the last item that it kept, and the lost message before that
 //! ```
 //!
 //! A list's last change is mostly an append, which hides the truncation before it. A wrong truncation
@@ -12,7 +13,7 @@ use super::ProtocolGraph;
 use crate::{causality::prelude::*, engine::observe::changes::StateChange};
 
 impl<'a> ProtocolGraph<'a> {
-    /// Returns the last truncation of each list of a node before an event.
+    /// Returns the last truncation of each list of a node before an event, and the appends behind it.
     pub(super) fn truncations(&self, node: NodeId, event: EventId) -> Vec<Edge> {
         let mut lists = Set::new();
         let mut edges = Vec::new();
@@ -20,6 +21,7 @@ impl<'a> ProtocolGraph<'a> {
             for field in change.fields.iter().filter(|field| field.truncated_to().is_some()) {
                 if lists.insert(&field.field) {
                     edges.push(EdgeKind::RemovedBy.to(Vertex::Turn(change.input)));
+                    edges.extend(self.appends_behind(self.entry(change.input)));
                 }
             }
         }

@@ -46,19 +46,18 @@ impl ProtocolGraph<'_> {
         blocked.map_or_else(Vec::new, |(_, loss)| self.faults.edges(loss))
     }
 
-    /// If an event is in the turn of a timer, returns the last loss on that timer's subjects.
-    pub(super) fn loss_behind_timeout(&self, event: EventId) -> Vec<Edge> {
-        let timer = self.turns.input(event).filter(|input| input.kind == TraceKind::Timer);
-        let Some((timer, setter)) = timer.and_then(|it| Some((it, self.run.entry(it.cause)?)))
-        else {
-            return Vec::new();
-        };
+    /// If a step is a remark in the turn of a timer, returns the last loss on that timer's subjects.
+    pub(super) fn loss_behind_timeout(&self, step: Vertex) -> Option<Vertex> {
+        let Vertex::Note(index) = step else { return None };
+        let input = self.turns.input(self.run.record().work[index].event);
+        let timer = input.filter(|input| input.kind == TraceKind::Timer)?;
+        let setter = self.run.entry(timer.cause)?;
         let subjects = self.turns.subjects(timer.event);
         let own = self.drops(setter.at, timer.at).filter(|(_, loss)| {
             loss.nodes.contains(&NodeId(timer.who.0))
                 && self.turns.subjects(loss.entry.event).iter().any(|it| subjects.contains(it))
         });
-        Vec::from_iter(own.last().map(|(loss, _)| EdgeKind::InterruptedBy.to(loss)))
+        own.last().map(|(loss, _)| loss)
     }
 
     /// Returns the loss of a message of the exchange before or after a received one.

@@ -35,7 +35,11 @@ impl ProtocolGraph<'_> {
         edges.extend(self.calls());
         edges.extend(self.records());
         edges.extend(self.elections());
-        edges.extend(self.remarks());
+        let remarks = self.remarks();
+        // Remarks repeat, so one loss stands for those behind all timeouts.
+        let loss = remarks.iter().find_map(|remark| self.loss_behind_timeout(remark.to));
+        edges.extend(remarks);
+        edges.extend(loss.map(|loss| EdgeKind::SharedState.to(loss)));
         edges.extend(self.repeated_messages());
         if self.is_waiting && (self.horizon == Time::MAX || self.cited.len() == 1) {
             edges.extend(self.last_messages());

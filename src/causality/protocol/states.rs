@@ -105,11 +105,7 @@ impl<'a> ProtocolGraph<'a> {
     fn state_edges(&self, path: &Path) -> Vec<Edge> {
         let within = |event| Vec::from_iter(self.turn_of(event).map(|it| EdgeKind::Effect.to(it)));
         match path.edge.to {
-            Vertex::Turn(input) => {
-                let mut edges = self.edges_of_turn(self.entry(input), path.distance == 0);
-                edges.extend(self.appends_behind(self.entry(input)));
-                edges
-            }
+            Vertex::Turn(input) => self.edges_of_turn(self.entry(input), path.distance == 0),
             Vertex::Fact(signal) => within(self.run.signals[signal].event),
             Vertex::Citation(index) => within(self.witness.citations[index].event),
             Vertex::Omitted(event) => within(event),
@@ -146,6 +142,7 @@ impl<'a> ProtocolGraph<'a> {
 
         if is_cited {
             edges.extend(self.truncations(node, input.event));
+            edges.extend(self.appends_behind(input));
         }
 
         // What a handler that has panicked was about to change is unknown.

@@ -281,8 +281,7 @@ mod tests {
         legal(DURABLE_FIRST, &trace(1));
         legal(DURABLE_FIRST, &trace(2));
         let message = illegal(DURABLE_FIRST, &trace(0));
-        let expected =
-            "p2 applied LSN 1 at 3ms, but p1, which logged it at 0s, had synced only up to LSN 0";
+        let expected = "p2 applied record 1 at 3ms, but p1, which logged it at 0s, had synced only up to record 0";
         assert_eq!(message, expected);
         untested(DURABLE_FIRST, &trace(1)[..3]);
         untested(DURABLE_FIRST, &[logged(P1, 1, 7), applied(P1, 1)]);
@@ -321,11 +320,11 @@ mod tests {
         let trace = |then: &[SignalKind]| [&log[..], then].concat();
         legal(ORDER, &trace(&[applied(P2, 1), applied(P2, 2), applied(C, 1), applied(P2, 3)]));
         let message = illegal(ORDER, &trace(&[applied(P2, 1), applied(P2, 3)]));
-        assert_eq!(message, "p2 applied LSN 3 out of order at 5ms, directly after LSN 1");
+        assert_eq!(message, "p2 applied record 3 out of order at 5ms, directly after record 1");
         let message = illegal(ORDER, &trace(&[applied(P2, 1), applied(P2, 1)]));
-        assert_eq!(message, "p2 applied LSN 1 a second time at 5ms");
+        assert_eq!(message, "p2 applied record 1 a second time at 5ms");
         let message = illegal(ORDER, &trace(&[applied(P2, 2)]));
-        assert!(message.ends_with("directly after LSN 0"), "{message}");
+        assert!(message.ends_with("directly after record 0"), "{message}");
         let message = illegal(ORDER, &[logged(P1, 1, 7), synced(P1, 1), applied(P2, 2)]);
         assert!(message.ends_with("the primary's log lacks it"), "{message}");
         untested(ORDER, &log);

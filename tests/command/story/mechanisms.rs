@@ -65,7 +65,7 @@ fn a_compensation_is_told_with_the_update_that_it_overwrites() {
 
 #[test]
 fn a_lost_write_is_told_with_the_last_sync() {
-    let steps = ["synced its log up to position 8", "crashed", "had not yet synced position 9"];
+    let steps = ["synced its log up to record 8", "crashed", "had not yet synced record 9"];
     assert_story(&run("unsynced_write"), &steps, &[]);
 }
 

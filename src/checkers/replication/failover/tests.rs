@@ -30,7 +30,7 @@ fn a_synchronous_takeover_has_every_acknowledged_write() {
     legal(ACKNOWLEDGED, &failover_trace(2, 2));
     let message = illegal(ACKNOWLEDGED, &failover_trace(1, 1));
     let expected = "the write of 8 to key 5 was acknowledged at 8ms; p2 took over at 10ms \
-                    with the log up to LSN 1, 1 entry behind, and lost 1 acknowledged write";
+                    with the log up to record 1, 1 entry behind, and lost 1 acknowledged write";
     assert_eq!(message, expected);
     untested(ACKNOWLEDGED, &failover_trace(2, 2)[..10]);
     untested(ACKNOWLEDGED, &[logged(P1, 1, 7), crash(P1), recovered(P2, 1)]);
@@ -54,7 +54,7 @@ fn only_the_lag_is_lost() {
     let message = illegal(BOUNDED, &failover_trace(2, 1));
     assert_eq!(
         message,
-        "p2 took over at 11ms with the log up to LSN 1, although it had confirmed LSN 2"
+        "p2 took over at 11ms with the log up to record 1, although it had confirmed record 2"
     );
     asynchronous().expect_verdict(BOUNDED, &to_signals(&failover_trace(1, 1)), "holds");
     asynchronous().expect_verdict(BOUNDED, &to_signals(&failover_trace(2, 0)), "violated");
@@ -150,7 +150,7 @@ fn truncated_entries_of_a_deposed_primary_are_not_confirmed() {
     legal(BOUNDED, &trace(2));
     let message = illegal(BOUNDED, &trace(1));
     assert!(
-        message.ends_with("with the log up to LSN 1, although it had confirmed LSN 2"),
+        message.ends_with("with the log up to record 1, although it had confirmed record 2"),
         "{message}"
     );
 }
@@ -181,7 +181,7 @@ fn relogged_write_differs_from_the_truncated_entry() {
     legal(BOUNDED, &trace(&[]));
     let message = illegal(BOUNDED, &trace(&replicates(3, 2, 8)));
     assert!(
-        message.ends_with("with the log up to LSN 1, although it had confirmed LSN 2"),
+        message.ends_with("with the log up to record 1, although it had confirmed record 2"),
         "{message}"
     );
 }

@@ -29,7 +29,8 @@ fn recovered_state_equals_a_log_prefix() {
     legal(PREFIX, &after_a_crash(&[recovered(P1, 1), holds(P1, 7)]));
     legal(PREFIX, &after_a_crash(&[recovered(P1, 0)]));
     let message = illegal(PREFIX, &after_a_crash(&[recovered(P1, 1), holds(P1, 8)]));
-    let expected = "p1 recovered up to LSN 1 at 5ms; key 5 holds 8, but its last logged value is 7";
+    let expected =
+        "p1 recovered up to record 1 at 5ms; key 5 holds 8, but its last logged value is 7";
     assert_eq!(message, expected);
     let message = illegal(PREFIX, &after_a_crash(&[recovered(P1, 0), holds(P1, 7)]));
     assert!(message.ends_with("key 5 holds 7, but the log has no write to it"), "{message}");
@@ -60,14 +61,15 @@ fn log_continues_at_the_recovered_lsn() {
     legal(PREFIX, &after_a_crash(&[recovered(P1, 1), holds(P1, 7), logged(P1, 2, 9)]));
     let message =
         illegal(PREFIX, &after_a_crash(&[recovered(P1, 1), holds(P1, 7), logged(P1, 3, 9)]));
-    assert_eq!(message, "p1 logged LSN 3 at 7ms, leaving a gap: its log ended at LSN 1");
+    assert_eq!(message, "p1 logged record 3 at 7ms, leaving a gap: its log ended at record 1");
     let message =
         illegal(PREFIX, &after_a_crash(&[recovered(P1, 2), holds(P1, 8), logged(P1, 2, 9)]));
-    let expected = "p1 logged 9 for key 5 as LSN 2 at 7ms, but that LSN already holds 8 for key 5";
+    let expected =
+        "p1 logged 9 for key 5 as record 2 at 7ms, but that record already holds 8 for key 5";
     assert_eq!(message, expected);
     legal(PREFIX, &after_a_crash(&[recovered(P1, 2), holds(P1, 8), logged(P1, 2, 8)]));
     let message = illegal(PREFIX, &after_a_crash(&[recovered(P1, 3), holds(P1, 8)]));
-    assert_eq!(message, "p1 recovered up to LSN 3 at 5ms, but the log ended at LSN 2");
+    assert_eq!(message, "p1 recovered up to record 3 at 5ms, but the log ended at record 2");
 }
 
 #[test]
@@ -100,7 +102,7 @@ fn every_acknowledged_write_is_recovered() {
     legal(ACKNOWLEDGED, &observed_then_recovered(&[ack(1)], 1));
     let message = illegal(ACKNOWLEDGED, &observed_then_recovered(&[ack(1)], 0));
     let expected = "the write of 7 to key 5 was acknowledged at 3ms; p1 recovered only up to \
-                    LSN 0 at 6ms, and the write had LSN 1";
+                    record 0 at 6ms, and the write was record 1";
     assert_eq!(message, expected);
     untested(ACKNOWLEDGED, &observed_then_recovered(&[], 0));
     let unsure = SignalKind::Ended(
@@ -175,8 +177,8 @@ fn every_write_that_was_read_is_recovered() {
     let read = [invoke(2, 1, Operation::Read { key: 5 }), respond(2, Some(7))];
     legal(READ, &observed_then_recovered(&read, 1));
     let message = illegal(READ, &observed_then_recovered(&read, 0));
-    let expected = "a client read 7 from key 5 at 4ms; p1 recovered only up to LSN 0 at 7ms, \
-                    and the write had LSN 1";
+    let expected = "a client read 7 from key 5 at 4ms; p1 recovered only up to record 0 at 7ms, \
+                    and the write was record 1";
     assert_eq!(message, expected);
     untested(READ, &observed_then_recovered(&read[..1], 0));
     untested(READ, &observed_then_recovered(&[read[0], respond(2, Some(0))], 0));
@@ -227,7 +229,7 @@ fn second_recovery_gives_the_same_state() {
     legal(IDEMPOTENT, &recover_again(DISTURBED, 1, &[holds(P1, 7)]));
     let message = illegal(IDEMPOTENT, &recover_again(DISTURBED, 0, &[]));
     let expected = "p1 recovered at 5ms and again at 10ms, with nothing logged in between, but the \
-                    log ended first at LSN 1, then at LSN 0";
+                    log ended first at record 1, then at record 0";
     assert_eq!(message, expected);
     illegal(IDEMPOTENT, &recover_again(DISTURBED, 2, &[holds(P1, 8)]));
     illegal(IDEMPOTENT, &recover_again(DISTURBED, 1, &[holds(P1, 8)]));
@@ -240,8 +242,8 @@ fn second_recovery_gives_the_same_state() {
 fn a_node_refuses_to_serve_only_if_synced_data_is_corrupt() {
     legal(REFUSAL, &after_a_crash(&[refuses(P1, 1)]));
     let message = illegal(REFUSAL, &after_a_crash(&[refuses(P1, 2)]));
-    let expected = "p1 refused to serve at 5ms because it lacks LSN 2, but it had synced only up \
-                    to LSN 1, so it should have truncated the torn write";
+    let expected = "p1 refused to serve at 5ms because it lacks record 2, but it had synced only up \
+                    to record 1, so it should have truncated the torn write";
     assert_eq!(message, expected);
     legal(REFUSAL, &after_a_crash(&[recovered(P1, 2), holds(P1, 8), refuses(P1, 2)]));
     legal(REFUSAL, &after_a_crash(&[recovered(P1, 1), holds(P1, 7)]));
