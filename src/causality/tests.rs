@@ -218,6 +218,6 @@ fn the_witness_leads_to_the_loss_behind_a_timeout() {
         "retry_storm/lost_probes_keep_a_breaker_open",
         "the witness",
         EdgeKind::SharedState,
-        "Request(o503, deadline 8.717s, call 503) from front1 to gateway was lost",
+        "Response(Served, call 590) from gateway to front1 was lost",
     );
 }

@@ -72,8 +72,8 @@ fn a_failure_names_the_conflicting_reads_and_only_the_unmet_conditions() {
     let output = inversion("screen_failure").expect(1, &["run", "s.ron"]);
     let conflict = "client3 read 0 from key 0 at 271ms, after client1 had read 7 at 150ms: the \
                     reads went back in time";
-    let defaults = ["`read_repair: Off` (the default)", "`order: CoordinatorClock` (the default)"];
-    assert_contains(&output, &[conflict, defaults[0], defaults[1]]);
+    assert_contains(&output, &[conflict, "`read_repair: Off` (the default)"]);
+    assert!(!output.contains("`order: "), "no replica has ignored a write: {output}");
     assert!(!output.contains("`w: ") && !output.contains("overlap"), "{output}");
     assert_eq!(output.matches("linearizable").count(), 1, "{output}");
     assert!(output.ends_with("run       s@1\nnext      splitbrain shrink s@1\n"), "{output}");

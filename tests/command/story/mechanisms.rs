@@ -51,7 +51,9 @@ fn each_quorum_read_names_the_replicas_that_it_reached_with_their_values() {
     let steps = [
         "r3 sent State(o23, value 4",
         "r2 sent State(o23, value 3",
-        "r1 and r2 sent State(o26, value 3",
+        "r1 had not yet received Store(o10, key 0, value 4)",
+        "r1 sent State(o26, value 3",
+        "r2 sent State(o26, value 3",
     ];
     assert_story(&run("read_inversion"), &steps, &["r1 sent State(o23", "r3 sent State(o26"]);
 }

@@ -120,7 +120,7 @@ fn logged_but_unserved_write_is_lost() {
     };
     legal(ACKNOWLEDGED, &trace(P1, &[holds(P1, 7)]));
     let message = illegal(ACKNOWLEDGED, &trace(P1, &[]));
-    let expected = "a response at 3ms confirmed the value 7 of key 5; p1 recovered up to LSN \
+    let expected = "a response at 3ms confirmed the value 7 of key 5; p1 recovered up to record \
                     1 at 6ms without it";
     assert_eq!(message, expected);
     illegal(ACKNOWLEDGED, &trace(P1, &[holds(P1, 6)]));
