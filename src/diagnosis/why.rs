@@ -214,6 +214,7 @@ impl Report<'_> {
             return heading
                 + &self.fix_entry(fix, confirmation)
                 + &self.best_diff()
+                + &self.other_variants(fix)
                 + &self.other_steps(fix);
         }
         let mut shown = self.shown_candidates();
@@ -226,6 +227,32 @@ impl Report<'_> {
         self.add_partial_fix(&mut shown);
         let entries: String = shown.iter().map(|(one, it)| self.fix_entry(one, it)).collect();
         self.fixes_heading(&shown) + &entries
+    }
+
+    /// Lists the other variants of the best repair's setting that did as well. A built-in protocol
+    /// orders its alternatives by preference, but the first variant of a user's enum may only make the
+    /// failure too rare for these seeds.
+    fn other_variants(&self, best: &Experiment) -> String {
+        let mut entries = String::new();
+        for (candidate, confirmation) in self.shown_candidates() {
+            let is_sibling = match (&candidate.change.sets[..], &best.change.sets[..]) {
+                ([(path, value)], [(best_path, best_value)]) => {
+                    path == best_path && value != best_value && candidate.change.series.is_none()
+                }
+                _ => false,
+            };
+            let is_as_good =
+                matches!(confirmation.status, FixStatus::Fixes | FixStatus::Unconfirmed);
+            let is_setting = candidate.change.kind == CounterfactualKind::Setting;
+            if is_sibling && is_as_good && is_setting && self.failing.plan.catalog.is_users {
+                entries += &self.fix_entry(candidate, confirmation);
+            }
+        }
+        if entries.is_empty() {
+            entries
+        } else {
+            format!("\nOther values of that setting:\n{entries}")
+        }
     }
 
     /// Lists the omitted steps whose return removes the violation, if the best repair is another change.

@@ -22,6 +22,7 @@ enum Late {
         to: String,
     },
     Ignore,
+    Buffer,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -29,7 +30,7 @@ enum Late {
 struct Config {
     late: Late,
     region: String,
-    /// Whether `Late::Ignore` has no effect, so that no setting is a fix.
+    /// If it is set, `late` has no effect, so that no setting is a fix.
     is_hopeless: Option<String>,
 }
 
@@ -68,7 +69,7 @@ impl<const HAS_TOPICS: bool> Protocol for Inbox<HAS_TOPICS> {
 
     fn on_message(&mut self, _: NodeId, Message::Item(item): Message, ctx: &mut Ctx<'_, Self>) {
         let Config { late, is_hopeless, .. } = ctx.config();
-        let is_ignored = matches!(late, Late::Ignore) && is_hopeless.is_none();
+        let is_ignored = matches!(late, Late::Ignore | Late::Buffer) && is_hopeless.is_none();
         // The first items are never checked, so that a failure needs a later one to be slow.
         self.went_back |= 2 < item && item < self.latest && !is_ignored;
         self.latest = self.latest.max(item);
@@ -108,6 +109,10 @@ fn why_tries_the_variants_of_an_enum_without_a_schema() {
     subprocess::serve("inbox", &registry.with_protocol::<Inbox<true>>());
     let answer = call("variants", "Inbox()", "why x.ron@1");
     assert_contains(&answer, &["with late = ignore instead of Apply: fixed in all"]);
+    assert_contains(
+        &answer,
+        &["Other values of that setting: with late = buffer instead of Apply"],
+    );
     assert!(!answer.contains("Not varied"), "{answer}");
 }
 
