@@ -30,7 +30,7 @@ use crate::{
 const ROOM: [usize; 6] = [12, 12, 11, 8, 6, 4];
 /// The number of a system's steps that are shown: about as many as the story of a failure has.
 const SYSTEM_STEPS_MAX: usize = 16;
-/// The number of a system's requests that are searched for a fault. Each search reads the whole run.
+/// The number of a system's requests that are searched for each kind of fault. Each search reads the whole run.
 const SYSTEM_REQUESTS_MAX: usize = 4;
 
 pub(crate) struct RequestStory {
@@ -59,8 +59,10 @@ impl RequestStory {
 
     fn of_system(wording: &Wording<'_>) -> Option<Self> {
         let run = wording.run;
-        let met_fault = run.history.iter().filter(|call| may_have_met_fault(wording.faults, call));
-        for call in met_fault.take(SYSTEM_REQUESTS_MAX) {
+        let lasting: Vec<Time> = wording.faults.lasting().map(|(_, it)| it.entry.at).collect();
+        let of_messages = wording.faults.of_messages(Time::ZERO..=Time::MAX);
+        let of_messages: Vec<Time> = of_messages.map(|(_, it)| it.entry.at).collect();
+        for call in calls_open_at(run, &lasting).chain(calls_open_at(run, &of_messages)) {
             let steps = system_steps(wording, call);
             if steps.iter().any(|step| step.kind == StepKind::Fault) {
                 return Some(Self { story: Story::of_steps(steps), occasion: Occasion::Fault });
@@ -86,10 +88,13 @@ impl RequestStory {
     }
 }
 
-/// Returns whether a fault began while a client waited for this call.
-fn may_have_met_fault(faults: &Faults<'_>, call: &HistoryEntry) -> bool {
-    let period = call.invoked_at..=call.ending.map_or(Time::MAX, |(at, _)| at);
-    faults.all.iter().any(|fault| period.contains(&fault.entry.at))
+/// Returns the first calls for which a client was waiting at one of these times, which are in order.
+fn calls_open_at<'r>(run: &'r Run, times: &[Time]) -> impl Iterator<Item = &'r HistoryEntry> {
+    let open = run.history.iter().filter(move |call| {
+        let next = times.get(times.partition_point(|at| *at < call.invoked_at));
+        next.is_some_and(|next| call.ending.is_none_or(|(ended_at, _)| *next <= ended_at))
+    });
+    open.take(SYSTEM_REQUESTS_MAX)
 }
 
 fn system_steps(wording: &Wording<'_>, call: &HistoryEntry) -> Vec<Step> {
@@ -124,5 +129,7 @@ fn request_behind<'a>(graph: &ProtocolGraph<'a>, reply: &Mark) -> Option<&'a Tra
     let input = graph.turns.input(entry.cause)?;
     let is_request = (input.kind, input.who, input.peer) == (TraceKind::Deliver, from, to);
     let is_between_nodes = from != to && node_at(graph.run, to).is_some();
-    (is_request && is_between_nodes).then_some(input)
+    // A poll asks for whatever comes next, and tells nothing about the request.
+    let is_poll = graph.turns.subjects(input.event).is_empty() && !graph.run.catalog.is_users;
+    (is_request && is_between_nodes && !is_poll).then_some(input)
 }

@@ -92,8 +92,11 @@ impl<'a> Sequence<'a> {
     /// Returns `None` if no step of the story has a node.
     pub(in crate::report) fn of(run: &'a Run, story: &'a Story) -> Option<Self> {
         let rows = rows(story);
-        let seen: Vec<Endpoint> =
-            rows.iter().flat_map(|row| &row.marks).flat_map(|mark| mark.shape.lanes()).collect();
+        // A fault that precedes the work must not move its node in front of the others.
+        let (faults, work): (Vec<_>, Vec<_>) =
+            rows.iter().partition(|it| it.step.is_lasting_fault());
+        let marks = work.into_iter().chain(faults).flat_map(|row| &row.marks);
+        let seen: Vec<Endpoint> = marks.flat_map(|mark| mark.shape.lanes()).collect();
 
         // Clients come first, and then each role in the order of its first step.
         let role = |lane| node_at(run, lane).map(|node| run.catalog.role_of[usize::from(node.0)]);
