@@ -4,6 +4,7 @@
 //!   witness ──▶ the cited facts and calls ──▶ their subjects, such as a transaction or a write
 //!      ├─▶ `roots`           the progress of those subjects, and where it stopped
 //!      ├─▶ `dependencies`    the messages, timers and earlier values behind each step
+//!      ├─▶ `losses`          the dropped messages behind a timeout or a gap in a stream
 //!      └─▶ `interruptions`   the faults and omitted steps that hit them
 //! ```
 //!
@@ -13,10 +14,14 @@
 
 mod dependencies;
 mod interruptions;
+mod lists;
+mod losses;
 mod request;
+pub(crate) mod responses;
 mod roots;
 pub(crate) mod states;
 pub(crate) mod subjects;
+mod symptoms;
 pub(crate) mod turns;
 
 pub(crate) use request::{Occasion, is_eventful};
@@ -26,6 +31,7 @@ use crate::{
     causality::prelude::*,
     checkers::{Citation, FindingKind, Witness},
     engine::events::operations::OpOutcome,
+    scenario::run::PANIC,
 };
 use subjects::Subject;
 use turns::{Statement, Turns};
@@ -45,10 +51,12 @@ pub(crate) struct ProtocolGraph<'a> {
     pub(crate) witness: &'a Witness,
     /// Whether the violation is that something came late or never.
     is_waiting: bool,
-    /// Whether the property is one of the protocol's own invariants.
+    /// Whether the property is one of the protocol's own invariants, or its handlers must not panic.
     is_invariant: bool,
     /// Nothing after this time is a cause.
     horizon: Time,
+    /// The input of the last handler of a run that has panicked.
+    pub(crate) last_input: Option<EventId>,
 }
 
 impl<'a> ProtocolGraph<'a> {
@@ -71,8 +79,10 @@ impl<'a> ProtocolGraph<'a> {
             subjects: Set::new(),
             witness,
             is_waiting: kind != FindingKind::Occurred,
-            is_invariant: run.catalog.invariants.iter().any(|it| it.name == property),
+            is_invariant: property == PANIC
+                || run.catalog.invariants.iter().any(|it| it.name == property),
             horizon: horizon.unwrap_or(Time::MAX),
+            last_input: witness.citations.first().filter(|_| property == PANIC).map(|it| it.event),
         };
 
         for (index, citation) in witness.citations.iter().enumerate().rev() {
@@ -90,6 +100,12 @@ impl<'a> ProtocolGraph<'a> {
         graph
     }
 
+    /// Returns the time after which no fault can be a cause. Only an invariant is sure to cite the
+    /// moment of its violation.
+    pub(crate) const fn last_cause_at(&self) -> Time {
+        if self.is_invariant && !self.is_waiting { self.horizon } else { Time::MAX }
+    }
+
     pub(crate) fn slice(&self) -> Slice {
         if self.follows_states() {
             return self.state_slice();
@@ -101,6 +117,9 @@ impl<'a> ProtocolGraph<'a> {
 
     fn cited_vertex(&self, index: usize, citation: &Citation) -> Option<Vertex> {
         let run = self.run;
+        if let Some(input) = self.last_input {
+            return Some(Vertex::Turn(input));
+        }
         if self.is_invariant {
             return Some(Vertex::Citation(index));
         }
@@ -141,6 +160,7 @@ impl<'a> ProtocolGraph<'a> {
                 Vertex::Citation(index) => {
                     found.extend(self.turns.subjects(self.witness.citations[index].event));
                 }
+                Vertex::Turn(input) => found.extend(self.turns.subjects(input)),
                 _ => {}
             }
         }

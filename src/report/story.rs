@@ -16,6 +16,7 @@ mod endless;
 mod events;
 mod exchanges;
 mod faults;
+mod file_names;
 mod follow;
 mod groups;
 mod key;
@@ -25,6 +26,7 @@ mod protocol;
 mod protocol_turns;
 mod replay;
 mod request;
+mod responses;
 mod selection;
 pub(super) mod sequence;
 mod setup;
@@ -36,6 +38,7 @@ mod system_steps;
 mod tests;
 pub(super) mod waterfall;
 
+pub(super) use file_names::{describe_series, is_same_series};
 pub(crate) use follow::follow;
 pub(crate) use key::Key;
 pub(crate) use lines::{Length, step_lines};
@@ -43,7 +46,6 @@ pub(super) use replay::describe_records;
 pub(crate) use request::RequestStory;
 pub(super) use setup::safeguard;
 pub(crate) use step::{Step, StepKind};
-pub(super) use storage::{describe_series, is_same_series};
 
 #[doc(hidden)]
 #[deprecated]
@@ -52,7 +54,10 @@ pub use super::failure_summary::{
     how_decision_was_learned as learned,
 };
 
-use super::{panic::shown_name, text::sanitize};
+use super::{
+    panic::{first_panic, shown_name},
+    text::sanitize,
+};
 use crate::{
     base::{ids::Seed, symbol::Symbol},
     causality::{
@@ -73,7 +78,7 @@ use events::Wording;
 use protocol::ProtocolSlice;
 use selection::{Candidate, ROOM, STATE_ROOM, Selected};
 use setup::Circumstances;
-pub(crate) use storage::has_disturbed_files;
+use storage::has_disturbed_files;
 use system::SystemSlice;
 
 /// A longer run is not recorded again for its story, which then has only faults and cited events.
@@ -114,6 +119,8 @@ pub(crate) struct Draft {
     room: &'static [usize],
     keys: Vec<Key>,
     circumstances: Circumstances,
+    /// A later fault is certainly no cause.
+    last_cause_at: Time,
 }
 
 /// Runs a seed with the full recording that a story needs. Returns `None` if the run is too long for
@@ -127,10 +134,16 @@ pub(crate) fn record(plan: &Plan, seed: Seed, events: Option<u64>) -> Option<Run
     Some(runner.run(seed, Recording::Full)).filter(|run| run.counters.events < STORY_EVENTS_MAX)
 }
 
-/// Returns whether the steps of a run can explain its failure. Those of a panic cannot, unless a
-/// program's handler has raised an exception, or it has followed a crash of a node with files.
+/// Returns whether the steps of a run can explain its failure. Those of a panic cannot if it came from a
+/// built-in checker or a system, or if a program has failed without an exception or a crash of its files.
 pub(crate) fn can_explain(run: &Run) -> bool {
-    !run.has_panicked() || raised(run).is_some() || has_disturbed_files(run)
+    if !run.has_panicked() || raised(run).is_some() {
+        return true;
+    }
+    if run.catalog.runs_program || run.catalog.is_system() {
+        return has_disturbed_files(run);
+    }
+    run.details().has_wrecked_node || run.details().changes.is_some()
 }
 
 /// Returns the handlers of the slice of a system's violation, and the roles of its nodes.
@@ -163,14 +176,29 @@ impl Draft {
             let candidates = SystemSlice { graph, slice: &slice, wording, witness }.candidates();
             let keys = graph.key.iter().map(|(name, it)| Key::new(name.as_str(), &it.to_string()));
             let circumstances = Circumstances::of(graph, &slice);
-            return Self { slice, candidates, room: &ROOM, keys: keys.collect(), circumstances };
+            return Self {
+                slice,
+                candidates,
+                room: &ROOM,
+                keys: keys.collect(),
+                circumstances,
+                last_cause_at: Time::MAX,
+            };
         }
 
         let graph = &ProtocolGraph::of(run, faults, property, witness);
         let slice = graph.slice();
         let candidates = ProtocolSlice::new(graph, &slice, wording, property).candidates();
         let room = if graph.follows_states() { &STATE_ROOM[..] } else { &ROOM };
-        Self { slice, candidates, room, keys: Vec::new(), circumstances: Circumstances::default() }
+        let circumstances = Circumstances::with_symptom(graph.symptom(&slice));
+        Self {
+            slice,
+            candidates,
+            room,
+            keys: Vec::new(),
+            circumstances,
+            last_cause_at: graph.last_cause_at(),
+        }
     }
 }
 
@@ -217,29 +245,31 @@ impl Story {
             });
         }
 
-        let Selected { mut told, untold } = selection::select(run, draft.candidates, draft.room);
-        if run.has_panicked() && raised(run).is_none() && has_disturbed_files(run) {
-            // The slice of a panic has only its handler, which `storage` tells with its reads.
-            told.clear();
-        }
+        let Selected { mut told, mut untold } =
+            selection::select(run, draft.candidates, draft.room);
         let wording = Wording::of(run, &faults);
         let is_scripted = run.details().is_scripted;
         match wanted {
             Faults::Except(unneeded) => told.extend(needed::faults(&wording, &told, unneeded)),
             Faults::Nearby if is_scripted => told.extend(needed::faults(&wording, &told, &[])),
-            Faults::Nearby => told.extend(needed::few_faults(&wording, &told)),
+            Faults::Nearby => {
+                let faults = needed::few_faults(&wording, &told).into_iter();
+                told.extend(faults.filter(|fault| fault.step.at <= draft.last_cause_at));
+            }
         }
         if is_scripted {
             told.extend(needed::requests(&wording, &told));
         }
         told.extend(endless::step(run));
         let file_crash = storage::add_steps(&wording, witness, &mut told);
-        let steps = selection::merge(run, &selection::in_order(told));
+        let told = selection::make_room(run, told, &mut untold);
+        let steps = selection::merge(run, &told);
         assert!(steps.is_sorted_by_key(|step| step.at), "a story is in the order of time");
 
         // An exception's traceback follows its first line.
         let summary = witness.sentence.lines().next().filter(|_| raised(run).is_some());
-        let violation = sanitize(&summary.unwrap_or(&witness.sentence).replace('\n', " "));
+        let violation =
+            sanitize(&summary.unwrap_or(first_panic(&witness.sentence)).replace('\n', " "));
         let name = shown_name(result);
         Some(Self { property, name, violation, steps, untold, keys: draft.keys, setup, file_crash })
     }

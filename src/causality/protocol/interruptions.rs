@@ -19,7 +19,6 @@ use crate::{
         faults::{Fault, FaultKind, node_at},
         prelude::*,
     },
-    checkers::Verdict,
     engine::{
         events::facts::Fact,
         faults::{CrashMode, FaultAction, script::RandomDecision},
@@ -61,6 +60,9 @@ impl<'a> ProtocolGraph<'a> {
             match fault.kind {
                 FaultKind::Loss(_) if is_own => edges.push(EdgeKind::SameSubject.to(vertex)),
                 FaultKind::Delay(_) if is_own => edges.push(EdgeKind::SharedState.to(vertex)),
+                FaultKind::Duplicate if is_own && self.has_effect(fault.entry) => {
+                    edges.push(EdgeKind::ProgramOrder.to(vertex));
+                }
                 _ => {}
             }
         }
@@ -70,11 +72,19 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
+    /// Returns whether the handler of a message has stored something, or reported a fact or a decision.
+    pub(crate) fn has_effect(&self, receipt: &TraceEntry) -> bool {
+        !self.turns.steps(receipt.event).is_empty()
+            || !self.run.details().changed_by(receipt.event).is_empty()
+    }
+
     fn involvement(&self) -> Involvement {
         let entries = self.own_entries().filter(|it| !matches!(it.kind, TraceKind::Lose(_)));
         let entries = entries.filter_map(|entry| Some((node_at(self.run, entry.who)?, entry.at)));
         let facts = self.own_statements().map(|statement| (statement.node, statement.at));
         let cited = self.witness.citations.iter().filter_map(|it| Some((it.node?, it.at)));
+        let panicked = self.last_input.map(|input| self.entry(input));
+        let cited = cited.chain(panicked.map(|input| (NodeId(input.who.0), input.at)));
 
         let mut involvement = Involvement::new();
         for (node, at) in entries.chain(facts).chain(cited) {
@@ -87,8 +97,8 @@ impl<'a> ProtocolGraph<'a> {
     /// Returns the faults that hit a node's work on the subjects, which it did at these times.
     fn node_faults(&self, node: NodeId, times: &[Time]) -> Vec<Edge> {
         let work = times[0]..=times[times.len() - 1];
-        // A lone citation is wrong because of what did not follow it.
-        let is_open = self.is_waiting || self.cited.len() == 1;
+        // A lone citation is wrong because of what did not follow it, unless it is an invariant's.
+        let is_open = self.is_waiting || self.cited.len() == 1 && !self.is_invariant;
         let until = if is_open { self.horizon.max(*work.end() + LONG) } else { self.horizon };
 
         let mut edges = Vec::new();
@@ -157,7 +167,11 @@ impl<'a> ProtocolGraph<'a> {
             match fault.kind {
                 FaultKind::Disk => false,
                 // A check of the final state cites the writes, and not the later crash that lost them.
-                FaultKind::Crash(_) if is_unexplained && self.may_lose_synced_data(fault) => true,
+                FaultKind::Crash(_)
+                    if is_unexplained && !self.is_invariant && self.may_lose_synced_data(fault) =>
+                {
+                    true
+                }
                 _ if is_unexplained && (self.is_waiting || self.run.history.len() <= CALLS_MAX) => {
                     is_earlier
                 }
@@ -261,21 +275,31 @@ impl<'a> ProtocolGraph<'a> {
         entries.filter(move |it| it.who == record.who && events.contains(&it.event))
     }
 
+    /// Returns the crash that has lost a record of the turn of an event.
+    pub(super) fn crash_that_undid(&self, event: EventId) -> Option<Edge> {
+        let input = self.turns.input(event)?;
+        let mut later = self.faults.at(NodeId(input.who.0), input.at..=self.horizon);
+        let (vertex, crash) = later.find(|(_, it)| it.is_crash() && event < it.entry.event)?;
+        let mut lost = self.run.details().lost_in(crash.entry.event).iter();
+        lost.any(|record| self.turns.input(record.written) == Some(input))
+            .then(|| EdgeKind::InterruptedBy.to(vertex))
+    }
+
     /// Returns an edge to one skip of each omitted step.
     fn omitted_steps(&self) -> Vec<Edge> {
         let mut edges = Vec::new();
-        for (label, step) in (0..).zip(self.run.catalog.steps) {
+        for (label, _) in (0..).zip(self.run.catalog.steps) {
             let skips = omitted(self.run).filter(|it| it.label == label && it.at <= self.horizon);
             let Some(skip) = skips.min_by_key(|skip| self.rank_of(skip)) else { continue };
-            let is_guard = (self.run.judgements.iter())
-                .any(|it| it.property == step.guards && matches!(it.verdict, Verdict::Violated(_)));
-            let kind = match is_guard || self.is_on_subject(skip.event) {
-                true => EdgeKind::ProgramOrder,
-                false => EdgeKind::SharedState,
-            };
-            edges.push(kind.to(Vertex::Omitted(skip.event)));
+            edges.push(EdgeKind::ProgramOrder.to(Vertex::Omitted(skip.event)));
         }
         edges
+    }
+
+    fn is_in_cited_turn(&self, event: EventId) -> bool {
+        let turn = |event| self.turns.input(event).map(|input| input.event);
+        let own = turn(event);
+        own.is_some() && self.witness.citations.iter().any(|citation| turn(citation.event) == own)
     }
 
     fn rank_of(&self, skip: &TraceEntry) -> SkipRank {
@@ -287,6 +311,8 @@ impl<'a> ProtocolGraph<'a> {
         SkipRank {
             is_off_subject: !self.is_on_subject(skip.event),
             is_at_first_boot: is_at_boot && self.faults.crash_before(node, skip.event).is_none(),
+            has_lost_nothing: self.crash_that_undid(skip.event).is_none(),
+            is_in_uncited_turn: !self.is_in_cited_turn(skip.event),
             has_no_crash_after: crash.is_none(),
             time_to_crash: crash.map(|(_, it)| it.entry.at.saturating_since(skip.at)),
             // Without a horizon, later skips are repetitions.
@@ -301,6 +327,8 @@ struct SkipRank {
     is_off_subject: bool,
     /// A node that starts for the first time has nothing to recover.
     is_at_first_boot: bool,
+    has_lost_nothing: bool,
+    is_in_uncited_turn: bool,
     has_no_crash_after: bool,
     /// A crash soon after a skipped write or sync loses what that would have kept.
     time_to_crash: Option<Duration>,

@@ -105,7 +105,11 @@ impl<'a> ProtocolGraph<'a> {
     fn state_edges(&self, path: &Path) -> Vec<Edge> {
         let within = |event| Vec::from_iter(self.turn_of(event).map(|it| EdgeKind::Effect.to(it)));
         match path.edge.to {
-            Vertex::Turn(input) => self.edges_of_turn(self.entry(input), path.distance == 0),
+            Vertex::Turn(input) => {
+                let mut edges = self.edges_of_turn(self.entry(input), path.distance == 0);
+                edges.extend(self.appends_behind(self.entry(input)));
+                edges
+            }
             Vertex::Fact(signal) => within(self.run.signals[signal].event),
             Vertex::Citation(index) => within(self.witness.citations[index].event),
             Vertex::Omitted(event) => within(event),
@@ -134,14 +138,22 @@ impl<'a> ProtocolGraph<'a> {
             _ => {
                 edges.extend(self.sender_of(input));
                 edges.extend(self.delays(input));
+                // Any message may be followed here, so such a loss is less likely to matter.
+                edges.extend(self.lost_neighbour(input).map(|loss| EdgeKind::SameSubject.to(loss)));
             }
         }
         edges.extend(self.restart_before(node, input.event));
 
+        if is_cited {
+            edges.extend(self.truncations(node, input.event));
+        }
+
+        // What a handler that has panicked was about to change is unknown.
+        let has_panicked = self.last_input == Some(input.event);
         let own = self.run.details().changed_by(input.event);
         for (field, change) in self.last_changes(node, input.event) {
             let is_recent = self.is_recent(node, change.input, input.event);
-            let kind = match (own.iter().any(|it| it.name == field), is_cited) {
+            let kind = match (has_panicked || own.iter().any(|it| it.affects(field)), is_cited) {
                 (_, false) if !is_recent => continue,
                 (_, true) if !is_recent => EdgeKind::SharedState,
                 (true, true) => EdgeKind::ProgramOrder,
@@ -191,7 +203,7 @@ impl<'a> ProtocolGraph<'a> {
 
         let forgotten = details.changed_by(boot.event);
         for (field, change) in self.last_changes(node, boot.event) {
-            if forgotten.iter().any(|it| it.name == field) {
+            if forgotten.iter().any(|it| it.affects(field)) {
                 edges.push(EdgeKind::RemovedBy.to(Vertex::Turn(change.input)));
             }
         }
@@ -225,8 +237,9 @@ impl<'a> ProtocolGraph<'a> {
             .find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))
     }
 
-    /// Iterates over the changes of a node before an event, the latest first.
-    fn changes_before(
+    /// Iterates over the changes of a node before an event, the latest first. Those of its first boot
+    /// are the same in every run, and explain nothing.
+    pub(super) fn changes_before(
         &self,
         node: NodeId,
         event: EventId,
@@ -235,7 +248,15 @@ impl<'a> ProtocolGraph<'a> {
         let earlier = &changes[..changes.partition_point(|change| change.input < event)];
         let is_turn =
             |change: &StateChange| self.turn_of(change.input) == Some(Vertex::Turn(change.input));
-        earlier.iter().rev().filter(move |change| change.node == node && is_turn(change))
+        earlier.iter().rev().filter(move |change| {
+            change.node == node && is_turn(change) && !self.is_first_boot(change.input)
+        })
+    }
+
+    pub(crate) fn is_first_boot(&self, input: EventId) -> bool {
+        let entry = self.entry(input);
+        entry.kind == TraceKind::Boot
+            && self.faults.crash_before(NodeId(entry.who.0), input).is_none()
     }
 
     /// Returns whether a node has changed only a few times between two events.
@@ -248,8 +269,8 @@ impl<'a> ProtocolGraph<'a> {
         let mut last: Vec<(&str, &StateChange)> = Vec::new();
         for change in self.changes_before(node, event) {
             for field in &change.fields {
-                if last.iter().all(|(known, _)| *known != field.name) {
-                    last.push((&field.name, change));
+                if last.iter().all(|(known, _)| !field.affects(known)) {
+                    last.push((&field.field, change));
                 }
             }
         }

@@ -15,17 +15,19 @@ use super::{
 use crate::{
     base::ids::OpId,
     causality::{
-        faults::node_at,
+        faults::{FaultKind, node_at},
         graph::{EdgeKind, Path, Slice, Vertex},
         protocol::{
             ProtocolGraph,
+            responses::Responses,
             subjects::{Subject, changed_key},
             turns::Statement,
         },
+        trace::{index_of, requests_at},
     },
     checkers::Citation,
     engine::events::facts::{Decision, Fact},
-    report::prelude::*,
+    report::{prelude::*, text::format_duration},
     scenario::findings::describe,
 };
 use std::collections::BTreeMap;
@@ -39,6 +41,7 @@ pub(super) struct ProtocolSlice<'a> {
     outputs: BTreeMap<EventId, Vec<&'a TraceEntry>>,
     /// The types of the messages that nodes send to each other.
     remote_types: Set<u16>,
+    pub(super) responses: Responses,
 }
 
 impl<'a> ProtocolSlice<'a> {
@@ -58,7 +61,8 @@ impl<'a> ProtocolSlice<'a> {
         }
         let sends = graph.run.entries.iter().filter(|entry| entry.kind == TraceKind::Send);
         let remote_types = sends.map(|send| send.label).collect();
-        Self { graph, slice, wording, property, outputs, remote_types }
+        let responses = Responses::of(graph.run, &graph.turns);
+        Self { graph, slice, wording, property, outputs, remote_types, responses }
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate> {
@@ -76,6 +80,11 @@ impl<'a> ProtocolSlice<'a> {
                 if fault.is_crash() && graph.is_on_subject(fault.entry.cause) {
                     candidate.step.inputs = self.input_marks(fault.entry.event);
                 }
+                if fault.kind == FaultKind::Duplicate {
+                    candidate.step.text += &self.effect_of_copy(fault.entry);
+                } else if !candidate.step.is_lasting_fault() {
+                    candidate = self.with_request(candidate, fault.entry);
+                }
                 return Some(candidate);
             }
             Vertex::Drift(node, drift) => {
@@ -86,17 +95,19 @@ impl<'a> ProtocolSlice<'a> {
                     .in_form(Form::Act)
             }
             Vertex::Call(index) => told(self.wording.call_step(&run.history[index])),
-            Vertex::Message(event) => self.message(path, graph.entry(event))?,
+            Vertex::Message(event) => {
+                self.with_request(self.message(path, graph.entry(event))?, graph.entry(event))
+            }
+            Vertex::InFlight(receipt, act) => {
+                told(self.in_flight_step(graph.entry(receipt), graph.entry(act))).in_form(Form::Act)
+            }
             Vertex::Fact(signal) => self.fact(path, graph.statement(signal)),
             Vertex::Forgotten(signal) => told(self.forgotten_step(graph.statement(signal))?),
             Vertex::Unsynced(signal) => told(self.unsynced_step(graph.statement(signal))?),
             Vertex::Citation(index) => told(self.cited_step(&graph.witness.citations[index])),
             Vertex::Record(event) => told(self.record_step(graph.entry(event))).in_form(Form::Act),
             Vertex::Timer(event) => self.timer(path, graph.entry(event))?,
-            Vertex::Turn(event) => {
-                let step = self.turn_step(graph.entry(event), path.edge.kind == EdgeKind::Cited)?;
-                told(step).alone_if(!run.details().changed_by(event).is_empty())
-            }
+            Vertex::Turn(event) => self.turn(path, graph.entry(event))?,
             Vertex::Omitted(event) => {
                 let request = match *graph.turns.subjects(event) {
                     [Subject::Request(number), ..] => u32::try_from(number).ok().map(OpId),
@@ -216,7 +227,7 @@ impl<'a> ProtocolSlice<'a> {
         let shape = ArrowStyle::Message.between(receipt.peer, receipt.who);
         let content = self.content(receipt);
         let sent_at = turns.send(receipt).unwrap_or(receipt).at;
-        let mark = if self.graph.is_repeated(receipt) {
+        let mark = if self.graph.is_repeated(receipt) || self.is_redelivered(receipt) {
             shape.mark(receipt.at, &format!("{content} again"))
         } else if turns.is_late(receipt) {
             shape.mark(receipt.at, &format!("{content}, sent at {}", sent_at.as_seconds_text(3)))
@@ -238,7 +249,10 @@ impl<'a> ProtocolSlice<'a> {
         let [receiver, sender] = [receipt.who, receipt.peer].map(|it| run.catalog.endpoint(it));
         let arrival = format!("{receiver} received {}", self.content(receipt));
         let sent_at = send.at.as_seconds_text(3);
-        let unusual = if graph.is_repeated(receipt) {
+        if graph.is_repeated(receipt) && self.has_fault_of(receipt) {
+            return None;
+        }
+        let unusual = if graph.is_repeated(receipt) || self.is_redelivered(receipt) {
             Some(format!("{arrival} from {sender} again"))
         } else {
             (graph.turns.is_late(receipt))
@@ -273,6 +287,60 @@ impl<'a> ProtocolSlice<'a> {
         Some(Candidate::on(path, step).in_form(form).implied_if(is_implied))
     }
 
+    /// Returns a clause about what the receiver of a duplicate did with it, or nothing.
+    fn effect_of_copy(&self, receipt: &TraceEntry) -> String {
+        let receiver = self.graph.run.catalog.endpoint(receipt.who);
+        let steps = self.graph.turns.steps(receipt.event);
+        if steps.iter().any(|step| matches!(step, Vertex::Record(_))) {
+            format!(", and {receiver} logged the copy too")
+        } else if self.graph.has_effect(receipt) {
+            format!(", and {receiver} acted on the copy")
+        } else {
+            String::new()
+        }
+    }
+
+    /// Returns whether another message has already brought the same content, as a broker's does if it
+    /// has stored an event twice. The two differ only in what their caption omits.
+    fn is_redelivered(&self, receipt: &TraceEntry) -> bool {
+        let run = self.graph.run;
+        let caption = run.details().caption(receipt.event);
+        let names_request =
+            index_of(run, receipt.event).is_some_and(|it| !requests_at(run, it).is_empty());
+        let mut earlier = run.entries.iter().take_while(|entry| entry.event < receipt.event);
+        caption.is_some()
+            && names_request
+            && earlier.any(|entry| {
+                (entry.kind, entry.who, entry.peer) == (receipt.kind, receipt.who, receipt.peer)
+                    && entry.text != receipt.text
+                    && run
+                        .details()
+                        .caption(entry.event)
+                        .zip(caption)
+                        .is_some_and(|(earlier, own)| earlier.contains(own))
+            })
+    }
+
+    /// Returns whether the slice has the fault that duplicated a message.
+    fn has_fault_of(&self, receipt: &TraceEntry) -> bool {
+        let mut faults = self.graph.faults.of_messages(receipt.at..=receipt.at);
+        faults.any(|(vertex, it)| it.entry.event == receipt.event && self.slice.contains(vertex))
+    }
+
+    fn in_flight_step(&self, receipt: &TraceEntry, act: &TraceEntry) -> Step {
+        let run = self.graph.run;
+        let turns = &self.graph.turns;
+        let sender = run.catalog.endpoint(receipt.peer);
+        let mut predicate = format!("had not yet received {} from {sender}", self.content(receipt));
+        if let Some(send) = turns.send(receipt).filter(|_| turns.is_late(receipt)) {
+            let latency = format_duration(receipt.at.saturating_since(send.at));
+            predicate += &format!(", which took {latency}");
+        }
+        let input = turns.input(act.cause).filter(|it| it.at == act.at).unwrap_or(act);
+        let step = Step::of_node(run, NodeId(receipt.who.0), act.at, &predicate);
+        step.in_event(input.event).of_kind(StepKind::Missing)
+    }
+
     /// Returns `None` for a timer that has the name of the message that it sends.
     fn timer(&self, path: &Path, timer: &TraceEntry) -> Option<Candidate> {
         let run = self.graph.run;
@@ -294,7 +362,7 @@ impl<'a> ProtocolSlice<'a> {
     fn unsynced_step(&self, write: &Statement<'_>) -> Option<Step> {
         let Fact::Logged { lsn, .. } = write.fact else { return None };
         let (_, crash) = self.graph.crash_after(write)?;
-        let predicate = format!("had not yet synced position {lsn} of its log");
+        let predicate = format!("had not yet synced record {lsn} of its log");
         let step = Step::of_node(self.graph.run, write.node, crash.entry.at, &predicate);
         Some(step.in_event(crash.entry.event).of_kind(StepKind::Missing))
     }
