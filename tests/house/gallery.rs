@@ -93,10 +93,10 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 extent: Extent::Chart,
             },
             GalleryRun {
-                scenario: "scenarios/two_phase_commit/participant_crashes_prepared.ron",
+                scenario: "scenarios/two_phase_commit/unlogged_decision_repaired.ron",
                 seed: 1,
-                what: "A participant crashes after it has synced its vote. It finds the vote in its \
-                       log, asks for the decision, and aborts like the coordinator.",
+                what: "The coordinator crashes after it has told one participant to commit. It finds \
+                       the decision in its log, and tells the other.",
                 face: "sequence",
                 extent: Extent::ReportAndChart,
             },

@@ -25,7 +25,7 @@ const SECTIONS: [Section; 5] = [
         title: "Two-phase commit",
         chapter: "two_phase_commit",
         failure: "first_failure",
-        pass: "participant_crashes_prepared",
+        pass: "unlogged_decision_repaired",
         chart: "coordinator_dies_in_the_window",
     },
     Section {

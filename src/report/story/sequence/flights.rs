@@ -18,6 +18,9 @@ use crate::{
     report::prelude::*,
 };
 
+/// A quicker message stays level, even if its row is that of its arrival, as for a duplicate.
+const LATE_MIN: Duration = Duration::from_millis(20);
+
 /// The end of an arrow that is not in its own row, as the index of the row below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FarEnd {
@@ -47,8 +50,8 @@ impl FarEnd {
             let below = later.find(|it| arrival.at <= rows[*it].at).unwrap_or(rows.len());
             return Some(Self::Arrival(below));
         }
-        let is_drawn_at_arrival = send.at < mark.at && arrival.kind == TraceKind::Deliver;
-        if is_drawn_at_arrival || crash.is_some() {
+        let is_late = send.at + LATE_MIN <= mark.at && arrival.kind == TraceKind::Deliver;
+        if is_late || crash.is_some() {
             let first_later = rows[..own].iter().position(|row| send.at < row.at);
             return first_later.into_iter().chain(crash).min().map(Self::Send);
         }
