@@ -90,7 +90,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "The coordinator crashes after both participants have voted yes, so they \
                        keep their locks until it restarts.",
                 face: "sequence",
-                extent: Extent::Chart,
+                extent: Extent::ReportAndChart,
             },
             GalleryRun {
                 scenario: "scenarios/two_phase_commit/unlogged_decision_repaired.ron",
@@ -98,7 +98,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "The coordinator crashes after it has told one participant to commit. It finds \
                        the decision in its log, and tells the other.",
                 face: "sequence",
-                extent: Extent::ReportAndChart,
+                extent: Extent::Chart,
             },
             GalleryRun {
                 scenario: "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron",
@@ -134,14 +134,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 seed: 1,
                 what: "A write reaches two of three replicas, and a later read asks only the third.",
                 face: "sequence",
-                extent: Extent::Chart,
+                extent: Extent::ReportAndChart,
             },
             GalleryRun {
                 scenario: "scenarios/quorum/read_repair_heals.ron",
                 seed: 1,
                 what: "A partition keeps a write from one replica, and a later read repairs it.",
                 face: "sequence",
-                extent: Extent::ReportAndChart,
+                extent: Extent::Chart,
             },
             GalleryRun {
                 scenario: "scenarios/quorum/partial_quorums_are_stale.ron",
@@ -192,7 +192,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "The server acknowledges a write before it syncs its log, and a power \
                        failure loses the write.",
                 face: "sequence",
-                extent: Extent::Chart,
+                extent: Extent::ReportAndChart,
             },
             GalleryRun {
                 scenario: "scenarios/wal/a_torn_tail_is_cut.ron",
@@ -200,7 +200,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "The server crashes in the middle of its writes. Its recovery replays the \
                        log, with every write that it had acknowledged.",
                 face: "recovery",
-                extent: Extent::ReportAndChart,
+                extent: Extent::Chart,
             },
             GalleryRun {
                 scenario: "scenarios/wal/a_lying_sync_loses.ron",
@@ -240,7 +240,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "The orchestrator crashes after the charge and forgets the order, so the \
                        customer gets neither the goods nor a refund.",
                 face: "sequence",
-                extent: Extent::Chart,
+                extent: Extent::ReportAndChart,
             },
             GalleryRun {
                 scenario: "scenarios/saga_orchestration/service_dies_mid_step.ron",
@@ -248,7 +248,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "A service crashes in the middle of its step. The orchestrator repeats the \
                        call until the service is back, and the saga completes.",
                 face: "sequence",
-                extent: Extent::ReportAndChart,
+                extent: Extent::Chart,
             },
             GalleryRun {
                 scenario: "scenarios/saga_orchestration/dirty_read.ron",
@@ -277,7 +277,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "No service subscribes to the inventory's failure event, so a paid order \
                        neither completes nor compensates.",
                 face: "violation",
-                extent: Extent::Chart,
+                extent: Extent::ReportAndChart,
             },
             GalleryRun {
                 scenario: "scenarios/saga_choreography/consumer_dies_mid_event.ron",
@@ -285,7 +285,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
                 what: "A service crashes while it handles an event. The broker delivers the event \
                        again, and the saga completes.",
                 face: "sequence",
-                extent: Extent::ReportAndChart,
+                extent: Extent::Chart,
             },
             GalleryRun {
                 scenario: "scenarios/saga_choreography/broker_down.ron",
@@ -508,7 +508,7 @@ const STUDIES: [(&str, u32); 12] = [
 ];
 
 /// The size limit of the whole gallery.
-const BYTES_MAX: usize = 5_000_000;
+const BYTES_MAX: usize = 4_800_000;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))

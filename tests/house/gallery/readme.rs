@@ -1,7 +1,7 @@
 //! `reports/README.md`: the core protocols in pictures, for the page of a repository.
 //!
 //! ```text
-//!   each protocol: a failure's diagram · a pass's diagram · a chart · the pass's complete report
+//!   each protocol: a failure's diagram · a pass's diagram · a chart · the failure's complete report
 //! ```
 //!
 //! Such a page shows Markdown and SVG, but not the gallery's HTML. All pictures are the gallery's.
@@ -13,8 +13,8 @@ use std::fs;
 struct Section {
     title: &'static str,
     chapter: &'static str,
-    failure: &'static str,
     /// Its report is in the gallery.
+    failure: &'static str,
     pass: &'static str,
     /// The run whose card has the chart.
     chart: &'static str,
@@ -79,7 +79,7 @@ impl Section {
     fn markdown(&self) -> String {
         let Self { title, chapter, .. } = self;
         let [failure, pass, chart] = [self.failure, self.pass, self.chart].map(|it| self.run(it));
-        assert!(pass.extent == Extent::ReportAndChart, "the gallery has the report of {title}");
+        assert!(failure.extent == Extent::ReportAndChart, "the gallery has the report of {title}");
         assert_ne!(chart.face, "sequence", "the chart of {title} is no diagram");
 
         let mut text = format!("\n## {title}\n");
@@ -90,9 +90,9 @@ impl Section {
             false => paragraph("A chart", chart, chart.face),
         };
         text + &format!(
-            "\n[The complete report of the pass](gallery/{}/report.html) · \
+            "\n[The complete report of the failure](gallery/{}/report.html) · \
              [The protocol's chapter](../book/src/protocols/{chapter}.md)\n",
-            folder(pass.scenario)
+            folder(failure.scenario)
         )
     }
 }
