@@ -26,6 +26,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The number of trace events before a violation whose handlers' changes are recorded.
 const EVENTS_MAX: u32 = 20_000;
+/// A longer run that has panicked is not repeated, since that needs a second recording in memory.
+const PANIC_EVENTS_MAX: u64 = 200_000;
 
 /// Repeats the finished run of `simulation`, cites the origins of its violated invariants, and
 /// returns the changes. Returns `None` if nothing is violated or the run does not repeat.
@@ -62,12 +64,15 @@ pub(super) fn explain(
 }
 
 /// Repeats a run that has panicked up to the event before the panic, and returns the changes. Returns
-/// `None` if the run does not repeat.
+/// `None` if the run is too long, or does not repeat.
 pub(super) fn explain_panic(simulation: &dyn Simulation, seed: Seed) -> Option<Changes> {
     // The first boots precede the first event.
     let Some(events) = simulation.counters().events.checked_sub(1) else {
         return Some(Changes::default());
     };
+    if PANIC_EVENTS_MAX < events {
+        return None;
+    }
     let last = simulation.trace().latest();
     let mut rerun = simulation.fork();
     rerun.prepare_explanation(EventId(last.0.saturating_sub(EVENTS_MAX))..=last);
