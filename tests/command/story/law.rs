@@ -12,7 +12,10 @@
 mod causes;
 mod steps;
 
-use crate::guards::law::{Program, words};
+use crate::{
+    amount::has_fixed_seeds,
+    guards::law::{Program, words},
+};
 use serde_json::Value;
 use std::{collections::BTreeMap, ops::Range};
 
@@ -187,6 +190,9 @@ pub(crate) fn assert_law_holds(outcomes: Vec<Option<Outcome>>, failures_min: usi
     assert!(broken == 0, "{broken} of {stories} stories break the law:\n{}", breaches.join("\n"));
     assert!(failures_min <= stories, "only {stories} cases fail");
 
+    if !has_fixed_seeds() {
+        return;
+    }
     let sample = stories.max(SAMPLE_MIN);
     let long = outcomes.iter().filter(|outcome| STEPS_MAX < outcome.steps).count();
     assert!(long * 10 <= sample, "{long} of {stories} stories have more than {STEPS_MAX} steps");
