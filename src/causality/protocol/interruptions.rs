@@ -323,6 +323,7 @@ impl<'a> ProtocolGraph<'a> {
 
 /// Orders the skips of one step. The least is the likeliest to have done harm.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::struct_excessive_bools, reason = "independent criteria, in their order")]
 struct SkipRank {
     is_off_subject: bool,
     /// A node that starts for the first time has nothing to recover.

@@ -20,17 +20,17 @@ pub(super) fn caption(payload: &dyn Any, steps: &[String]) -> Option<String> {
             _ => None,
         });
     }
-    let (verb, StepId { saga, step }) = if let Some(message) = payload.downcast_ref() {
+    let (verb, StepId { saga, step }) = if let Some(message) = payload.downcast_ref::<Message>() {
         let (verb, step) = of_message(message);
         (verb.to_owned(), step)
-    } else if let Some(timer) = payload.downcast_ref() {
+    } else if let Some(timer) = payload.downcast_ref::<Timer>() {
         of_timer(timer)?
     } else {
         let Record::Service(database::Record::Committed(commit)) = payload.downcast_ref()? else {
             return None;
         };
         let mut rows = commit.changes.iter().filter_map(|change| change.row.as_ref());
-        let (verb, step) = rows.find_map(|row| row.outcome())?;
+        let (verb, step) = rows.find_map(super::services::Row::outcome)?;
         (verb.to_owned(), step)
     };
     Some(format!("{verb} {} (saga {saga})", steps.get(usize::from(step))?))
