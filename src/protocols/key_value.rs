@@ -26,6 +26,7 @@ use crate::{
         context::Ctx,
         declarations::LoadContext,
         disk_handle::DiskHandle,
+        engine_error::raise_engine_error,
         invariants::Invariant,
         protocol::Protocol,
         unused::{NoSteps, NoTimers},
@@ -214,7 +215,7 @@ impl<E: KeyValueEngine> Protocol for KeyValue<E> {
 
 fn fail_run_on_error(result: Result<(), Unexplained>) {
     if let Err(Unexplained { text, .. }) = result {
-        panic!("{text}");
+        raise_engine_error(&text);
     }
 }
 

@@ -7,9 +7,9 @@
 use super::event_format::clipped;
 use crate::{
     checkers::{CheckResult, Citation, Witness, check_result},
-    engine::sim::progress::is_hang,
+    engine::{api::engine_error::is_engine_error, sim::progress::is_hang},
     report::prelude::*,
-    scenario::run::{PANIC, is_program_failure},
+    scenario::run::{LATER_PANIC, PANIC, is_program_failure},
 };
 
 /// The maximum width of a handler's description.
@@ -41,6 +41,11 @@ fn with_short_location(message: &str) -> String {
     }
 }
 
+/// Returns a message without the later panic of a destructor, if it has one.
+pub(super) fn first_panic(message: &str) -> &str {
+    message.split_once(LATER_PANIC).map_or(message, |(first, _)| first)
+}
+
 /// Returns the name under which people see a result. JSON and fingerprints have the property `panic`
 /// for a program's exception too, but no Python or JavaScript programmer would call it that.
 pub(crate) fn shown_name(result: &CheckResult) -> &'static str {
@@ -48,6 +53,11 @@ pub(crate) fn shown_name(result: &CheckResult) -> &'static str {
         _ if is_program_failure(result) => "exception",
         Verdict::Violated(witness) if result.property == PANIC && is_hang(&witness.sentence) => {
             "hang"
+        }
+        Verdict::Violated(witness)
+            if result.property == PANIC && is_engine_error(&witness.sentence) =>
+        {
+            "error"
         }
         _ => result.property,
     }

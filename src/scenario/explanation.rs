@@ -14,16 +14,20 @@ use crate::{
     engine::{
         events::invariants::InvariantStatus,
         observe::{
-            changes::{Changes, FieldChange, StateChange},
+            changes::{Changes, StateChange},
+            differences::FieldChange,
             trace::Recording,
         },
         sim::runner::Simulation,
     },
     scenario::prelude::*,
 };
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The number of trace events before a violation whose handlers' changes are recorded.
 const EVENTS_MAX: u32 = 20_000;
+/// A longer run that has panicked is not repeated, since that needs a second recording in memory.
+const PANIC_EVENTS_MAX: u64 = 200_000;
 
 /// Repeats the finished run of `simulation`, cites the origins of its violated invariants, and
 /// returns the changes. Returns `None` if nothing is violated or the run does not repeat.
@@ -59,6 +63,27 @@ pub(super) fn explain(
     Some(changes)
 }
 
+/// Repeats a run that has panicked up to the event before the panic, and returns the changes. Returns
+/// `None` if the run is too long, or does not repeat.
+pub(super) fn explain_panic(simulation: &dyn Simulation, seed: Seed) -> Option<Changes> {
+    // The first boots precede the first event.
+    let Some(events) = simulation.counters().events.checked_sub(1) else {
+        return Some(Changes::default());
+    };
+    if PANIC_EVENTS_MAX < events {
+        return None;
+    }
+    let last = simulation.trace().latest();
+    let mut rerun = simulation.fork();
+    rerun.prepare_explanation(EventId(last.0.saturating_sub(EVENTS_MAX))..=last);
+    let repeat = AssertUnwindSafe(|| {
+        rerun.reset(seed, Recording::Full);
+        while rerun.counters().events < events && rerun.step() {}
+    });
+    catch_unwind(repeat).ok()?;
+    simulation.entries().starts_with(rerun.entries()).then(|| rerun.take_changes())
+}
+
 fn citations(status: &InvariantStatus, changes: &[StateChange]) -> Vec<Citation> {
     let cited = status.failure.iter().flat_map(|failure| &failure.changes);
     cited
@@ -67,7 +92,7 @@ fn citations(status: &InvariantStatus, changes: &[StateChange]) -> Vec<Citation>
             let citation = invariants::citation(cited);
             match change.filter(|_| cited.client_step.is_none()) {
                 Some(change) => {
-                    let says = format!("changed {}", FieldChange::join(&change.fields));
+                    let says = format!("changed its state: {}", FieldChange::join(&change.fields));
                     Citation { says, ..citation }
                 }
                 None => citation,

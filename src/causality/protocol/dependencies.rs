@@ -32,13 +32,19 @@ impl<'a> ProtocolGraph<'a> {
         let is_cited = path.edge.kind == EdgeKind::Cited;
         match path.edge.to {
             Vertex::Call(index) if is_cited => self.call_edges(index),
+            Vertex::Call(index) => self.partition_of_call(index),
             Vertex::Fact(signal) => self.fact_edges(self.statement(signal), path.edge.kind),
             Vertex::Citation(index) => self.cited_turn_edges(self.witness.citations[index].event),
+            Vertex::Turn(input) if is_cited => self.cited_turn_edges(input),
+            Vertex::InFlight(receipt, _) => self.delays(self.entry(receipt)),
             // Only one of the repetitions of a message is followed.
             Vertex::Message(event) if path.edge.kind != EdgeKind::SameSubject => {
                 self.message_edges(self.entry(event))
             }
-            Vertex::Record(event) | Vertex::Omitted(event) => self.turn_edges(event),
+            Vertex::Record(event) => self.turn_edges(event),
+            Vertex::Omitted(event) => {
+                self.turn_edges(event).into_iter().chain(self.crash_that_undid(event)).collect()
+            }
             Vertex::Forgotten(signal) | Vertex::Unsynced(signal) => {
                 let crash = self.crash_after(self.statement(signal));
                 Vec::from_iter(crash.map(|(crash, _)| EdgeKind::InterruptedBy.to(crash)))
@@ -140,6 +146,9 @@ impl<'a> ProtocolGraph<'a> {
     fn message_edges(&self, receipt: &TraceEntry) -> Vec<Edge> {
         let mut edges = self.delays(receipt);
         let subjects = self.turns.subjects(receipt.event);
+        if subjects.is_empty() {
+            edges.extend(self.lost_neighbour(receipt).map(|loss| EdgeKind::MissedWrite.to(loss)));
+        }
         if subjects.is_empty() || self.is_on_subject(receipt.event) {
             edges.extend(self.turn_edges(receipt.cause));
         }
@@ -178,20 +187,42 @@ impl<'a> ProtocolGraph<'a> {
         own.flat_map(|input| self.turn_edges(input.event)).collect()
     }
 
-    /// Returns the writes that reached the sources of a read only after these had answered.
+    /// Returns the writes that reached the sources of a read only after these had answered, and the
+    /// messages that carried them.
     fn missed_by(&self, reply: &'a TraceEntry, seen: Option<Subject>) -> Vec<Edge> {
         let input = self.turns.input(reply.event).filter(|it| node_at(self.run, it.peer).is_some());
         let receipts = input.map(|last| self.quorum(last)).unwrap_or_default();
         let answers = receipts.into_iter().map(|it| self.turns.send(it).unwrap_or(it));
 
-        let missed = answers.chain([reply]).filter_map(|answer| {
-            self.turns.statements.iter().find(|write| {
+        let mut edges = Vec::new();
+        for answer in answers.chain([reply]) {
+            let stored = self.turns.statements.iter().find(|write| {
                 (write.is_progress && answer.who == write.node.into() && answer.at <= write.at)
                     && self.concerns(&write.subjects)
                     && seen.is_none_or(|seen| !write.subjects.contains(&seen))
-            })
-        });
-        missed.map(|write| EdgeKind::MissedWrite.to(Vertex::Fact(write.signal))).collect()
+            });
+            edges.extend(stored.map(|write| EdgeKind::MissedWrite.to(Vertex::Fact(write.signal))));
+            // A coordinator's reply rests on the answers of its quorum, and not on its own copy.
+            if input.is_none() || answer.event != reply.event {
+                edges.extend(self.write_in_flight(answer, seen));
+            }
+        }
+        edges
+    }
+
+    /// Returns the first message with a missed write that was on its way to a node when it answered.
+    fn write_in_flight(&self, answer: &TraceEntry, seen: Option<Subject>) -> Option<Edge> {
+        let is_missed = |subject: &Subject| {
+            matches!(subject, Subject::Write { .. })
+                && self.subjects.contains(subject)
+                && Some(*subject) != seen
+        };
+        let receipt = self.turns.between(answer.at, Time::MAX).iter().find(|receipt| {
+            (receipt.who == answer.who && answer.event < receipt.event)
+                && self.turns.send(receipt).is_some_and(|send| send.event < answer.event)
+                && self.turns.subjects(receipt.event).iter().any(is_missed)
+        })?;
+        Some(EdgeKind::MissedWrite.to(Vertex::InFlight(receipt.event, answer.event)))
     }
 
     /// Returns the first concurrent change of a call's key through another node.

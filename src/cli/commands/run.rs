@@ -16,7 +16,10 @@ mod simulate;
 
 use self::{export::ExportFormat, hints::event_limit_message, simulate::Aborted};
 use crate::{
-    base::{text::plural::plural, time::Time},
+    base::{
+        text::{plural::plural, sanitize::sanitize},
+        time::Time,
+    },
     blueprint::coverage::situations::Situations,
     checkers::Verdict,
     cli::support::other_file_system::result_under_ext4,
@@ -39,8 +42,8 @@ use crate::{
         },
     },
     engine::{
-        api::program::FAILURE_PREFIX,
-        observe::trace::ENGINE_EPOCH,
+        api::{engine_error::is_engine_error, program::FAILURE_PREFIX},
+        observe::trace::{ENGINE_EPOCH, Recording},
         sim::{
             progress::{Place, is_hang, with_trap},
             runner::StopReason,
@@ -58,7 +61,8 @@ use crate::{
     },
     scenario::{
         accounting::{
-            Account, LongerRun, NotApplicable, Untested, reached_omissions, reached_steps,
+            Account, EndlessExchange, LongerRun, NotApplicable, Untested, reached_omissions,
+            reached_steps,
         },
         custom_history::without_citation_text,
         plan::{ExpectationResult, NO_CHECKS_TEXT, Runner, is_unexercised},
@@ -66,6 +70,7 @@ use crate::{
     search::{
         divergence::summarize_events,
         fingerprint::PANIC,
+        nondeterminism,
         recording::{Provenance, RecordedRun},
         sweep_stats::NONDETERMINISM,
         verdict::{is_checker_panic, is_internal_panic, panicked_invariant},
@@ -322,9 +327,12 @@ impl ScenarioRunner<'_> {
             Err(Aborted::Panicked(panic, run)) => {
                 let run = with_panic(*run, &panic);
                 let code = self.report_panic(&panic, &run, &mut results.objects);
-                results.reason = match is_hang(&panic) {
-                    true => panic.clone(),
-                    false => format!("{} panicked", culprit(&panic, &plan.protocol)),
+                results.reason = if is_hang(&panic) {
+                    panic.clone()
+                } else if is_engine_error(&panic) {
+                    format!("{} returned an error", plan.protocol)
+                } else {
+                    format!("{} panicked", culprit(&panic, &plan.protocol))
                 };
                 suite.add_failure(PANIC, panic, String::new(), self.reproduce());
                 results.suites.push(suite.build());
@@ -337,7 +345,8 @@ impl ScenarioRunner<'_> {
         if self.arguments.verify_determinism
             && let Err(difference) = verify_determinism(plan, &mut runner, &run)
         {
-            self.environment.eprint(&format!("error: {}@{seed}: {difference}\n", plan.name));
+            let shown = sanitize(&difference);
+            self.environment.eprint(&format!("error: {}@{seed}: {shown}\n", plan.name));
             return self.report_divergence(difference, suite, results);
         }
         let mut untested = self.untested(&runner, &run);
@@ -445,6 +454,11 @@ impl ScenarioRunner<'_> {
             untested.warnings.clear();
             untested.unfired.clear();
         }
+        if let Some(outlined) = EndlessExchange::of(run) {
+            // An outline lacks the start of the exchange.
+            let whole = self.recorded(run).and_then(|recorded| EndlessExchange::of(&recorded));
+            untested.warnings.push(whole.unwrap_or(outlined).warning(&self.file.plan));
+        }
         untested
     }
 
@@ -486,7 +500,13 @@ impl ScenarioRunner<'_> {
             hints::last_handler(run).map_or_else(String::new, |handler| format!(" in {handler}"));
         let what = match is_checker_panic(panic) {
             true => "a checker failed\n".to_owned(),
-            false if panic.starts_with(FAILURE_PREFIX) || is_hang(panic) => String::new(),
+            false
+                if panic.starts_with(FAILURE_PREFIX)
+                    || is_hang(panic)
+                    || is_engine_error(panic) =>
+            {
+                String::new()
+            }
             false if panicked_invariant(panic).is_some() => {
                 format!("{} panicked\n", culprit(panic, protocol))
             }
@@ -699,6 +719,12 @@ fn verify_determinism(plan: &Plan, runner: &mut Runner<'_>, run: &Run) -> Result
         let again = runner.simulation().trace().prefixes();
         let same = prefixes.iter().zip(again).take_while(|(one, other)| one == other).count();
         let first = same as u64 * u64::from(stride);
+
+        let mut rerun = || catch_panic(|| runner.run(run.seed, Recording::Full)).ok();
+        if let Some(located) = nondeterminism::locate(plan, run, &mut rerun) {
+            return Err(located);
+        }
+        // Only the unrecorded rerun differs, and it has no events to compare.
         Err(format!(
             "a rerun {how} gave a different trace hash: {hash:032x} instead of {:032x}; the \
              first difference is within {stride} after #{first} (epoch {ENGINE_EPOCH})",

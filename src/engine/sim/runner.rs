@@ -85,6 +85,15 @@ pub trait ProtocolFactory: Send + Sync {
     fn invariants(&self) -> Vec<InvariantInfo> {
         Vec::new()
     }
+    /// Returns the variants that the settings accept in place of an unknown one.
+    #[doc(hidden)]
+    fn expected_variants(
+        &self,
+        _text: &str,
+        _settings: &NamedValue<'_>,
+    ) -> &'static [&'static str] {
+        &[]
+    }
     /// Returns a workload and checks for a starter scenario.
     fn example(&self) -> ExampleScenario;
     /// Parses the protocol's settings from scenario text, such as
@@ -334,6 +343,9 @@ impl<P: Protocol> ProtocolFactory for FactoryOf<P> {
     fn invariants(&self) -> Vec<InvariantInfo> {
         invariants_of::<P>()
     }
+    fn expected_variants(&self, text: &str, settings: &NamedValue<'_>) -> &'static [&'static str] {
+        settings.expected_variants::<P::Config>(text)
+    }
     fn example(&self) -> ExampleScenario {
         let has_clients = || P::topology(&P::Config::default()).iter().any(|it| it.serves_clients);
         if !self.invariants().is_empty() && !has_clients() {
@@ -507,7 +519,13 @@ impl<P: Protocol> Simulation for World<P> {
         if let Some(monitor) = &mut self.core.payloads.monitor {
             monitor.checks.repeats_run = true;
         }
-        self.core.changes = Some(Box::new(ChangeRecorder::new(self.states.len(), events)));
+        let mut recorder = ChangeRecorder::new(self.states.len(), events);
+        if recorder.records_start() {
+            for node in (0..self.states.len() as u16).map(NodeId) {
+                recorder.set_initial(node, &P::new(&self.config, node));
+            }
+        }
+        self.core.changes = Some(Box::new(recorder));
         self.core.start_watching();
     }
     fn take_changes(&mut self) -> Changes {

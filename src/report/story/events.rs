@@ -63,6 +63,10 @@ impl<'a> Wording<'a> {
         name.unwrap_or_else(|| request.to_string())
     }
 
+    pub(super) fn operation_text(&self, call: &HistoryEntry) -> String {
+        self.operations.format_request(call)
+    }
+
     /// Describes a request, followed by its name.
     pub(super) fn request_text(&self, call: &HistoryEntry) -> String {
         format!("{} ({})", self.operations.format_request(call), self.request_name(call.op))
@@ -124,6 +128,9 @@ impl<'a> Wording<'a> {
 pub(super) fn note_step(run: &Run, note: &WorkNote) -> Option<Step> {
     let predicate = match &note.work {
         Work::Remark { text, .. } => text.clone(),
+        Work::Replayed { checkpoint, last } => {
+            return Some(super::replay::step(run, note, *checkpoint, *last));
+        }
         Work::Polled { text, keys } => format!("{text} → {}", plural(keys.len() as u64, "row")),
         _ => return None,
     };
@@ -138,6 +145,9 @@ pub(super) fn payload_text(run: &Run, entry: &TraceEntry) -> String {
     }
     if node_at(run, to).is_none() {
         return "the response".to_owned();
+    }
+    if let Some(caption) = run.details().caption(entry.event) {
+        return caption.to_owned();
     }
     match run.catalog.messages.names().get(usize::from(entry.label)) {
         Some(name) if run.catalog.is_system() || entry.text.is_empty() => name.clone(),

@@ -11,6 +11,7 @@
 //! row has its own height, so labels never overlap, and time is not to scale.
 
 mod draw;
+mod flights;
 mod partitions;
 
 use super::{
@@ -57,6 +58,12 @@ impl<'a> Row<'a> {
         Self { marks: vec![mark], at: mark.at.max(step.at), badge: None, step, colour }
     }
 
+    /// Returns whether this is the row of a note or a response, or says the same and more.
+    fn tells(&self, ending: &Mark) -> bool {
+        let own = self.marks[0];
+        (own.at, own.shape) == (ending.at, ending.shape) && own.label.starts_with(&ending.label)
+    }
+
     /// Returns whether this ends an outage while a step's message is on its way to the node. Arrows are
     /// level, so that message would otherwise seem to reach a node that is down.
     fn ends_outage_during(&self, step: &Step) -> bool {
@@ -85,8 +92,11 @@ impl<'a> Sequence<'a> {
     /// Returns `None` if no step of the story has a node.
     pub(in crate::report) fn of(run: &'a Run, story: &'a Story) -> Option<Self> {
         let rows = rows(story);
-        let seen: Vec<Endpoint> =
-            rows.iter().flat_map(|row| &row.marks).flat_map(|mark| mark.shape.lanes()).collect();
+        // A fault that precedes the work must not move its node in front of the others.
+        let (faults, work): (Vec<_>, Vec<_>) =
+            rows.iter().partition(|it| it.step.is_lasting_fault());
+        let marks = work.into_iter().chain(faults).flat_map(|row| &row.marks);
+        let seen: Vec<Endpoint> = marks.flat_map(|mark| mark.shape.lanes()).collect();
 
         // Clients come first, and then each role in the order of its first step.
         let role = |lane| node_at(run, lane).map(|node| run.catalog.role_of[usize::from(node.0)]);
@@ -180,6 +190,15 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
             above.marks.append(&mut row.marks);
         }
         is_equal
+    });
+
+    // A step that begins with "restarted" needs no row above it that says only that.
+    rows.dedup_by(|row, above| {
+        let is_repeated = above.badge.is_none() && row.badge.is_some() && row.tells(above.marks[0]);
+        if is_repeated {
+            std::mem::swap(row, above);
+        }
+        is_repeated
     });
     rows
 }

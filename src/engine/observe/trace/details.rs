@@ -14,7 +14,10 @@ use crate::{
     base::payload_fields::PayloadFields,
     engine::{
         faults::script::Injection,
-        observe::changes::{Changes, FieldChange, StateChange},
+        observe::{
+            changes::{Changes, StateChange},
+            differences::FieldChange,
+        },
         prelude::*,
         storage::{
             disk::FileName,
@@ -22,7 +25,7 @@ use crate::{
         },
     },
 };
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 /// The typed content of a trace entry.
 #[derive(Clone, Debug)]
@@ -69,6 +72,12 @@ pub(crate) struct RunDetails {
     pub(crate) short_writes: Vec<(EventId, ShortWrite)>,
     /// The events at which a node has closed its storage engine, in order.
     pub(crate) closes: Vec<EventId>,
+    /// The short texts that the protocol gives its payloads, by event.
+    pub(crate) captions: Vec<(EventId, String)>,
+    /// The files that each handler has read, by the event of its input.
+    pub(crate) file_reads: Vec<(EventId, NodeId, FileName)>,
+    /// Whether a handler has panicked, and neither an invariant nor a checker.
+    pub(crate) has_wrecked_node: bool,
     /// What a handler that has panicked had read through its disk handles.
     pub(crate) last_reads: Vec<(FileName, Range<u32>)>,
     /// What the last handlers before a violation changed, in order. `None` unless the protocol is a
@@ -82,6 +91,8 @@ pub(crate) struct RunDetails {
     pub(crate) broken_assumption: Option<&'static str>,
     /// Whether a script leaves nothing to chance, as that of a shrunk run does.
     pub(crate) is_scripted: bool,
+    /// Whether a script decides the latency of some messages.
+    pub(crate) has_scripted_messages: bool,
     /// The properties that a rerun without the random choices of its databases also violates.
     pub(crate) violated_without_choices: Vec<&'static str>,
 }
@@ -152,6 +163,33 @@ impl RunDetails {
         index.map_or(&[], |index| &changes[index].fields)
     }
 
+    pub(crate) fn caption(&self, event: EventId) -> Option<&str> {
+        let index = self.captions.binary_search_by_key(&event, |(event, _)| *event).ok()?;
+        Some(&self.captions[index].1)
+    }
+
+    /// Returns the different files that a node has read in the handlers of these events, in order.
+    pub(crate) fn files_read(
+        &self,
+        node: NodeId,
+        events: RangeInclusive<EventId>,
+    ) -> Vec<FileName> {
+        let mut files = Vec::new();
+        for (event, reader, file) in &self.file_reads {
+            if *reader == node && events.contains(event) && !files.contains(file) {
+                files.push(*file);
+            }
+        }
+        files
+    }
+
+    /// Notes that the handler of an event has read a file.
+    pub(crate) fn add_file_read(&mut self, input: EventId, node: NodeId, file: FileName) {
+        if self.file_reads.last() != Some(&(input, node, file)) {
+            self.file_reads.push((input, node, file));
+        }
+    }
+
     pub(crate) fn is_checkpoint(&self, event: EventId) -> bool {
         self.checkpoints.binary_search(&event).is_ok()
     }
@@ -165,6 +203,7 @@ impl RunDetails {
     /// Drops the details of the events that have no entry among `kept`.
     pub(super) fn retain(&mut self, kept: &[TraceEntry]) {
         self.checkpoints.retain(|event| kept.binary_search_by_key(event, |it| it.event).is_ok());
+        self.captions.retain(|(event, _)| kept.binary_search_by_key(event, |it| it.event).is_ok());
         let mut kept = kept.iter().map(|entry| entry.event).peekable();
         self.entries.retain(|(event, _)| {
             while kept.next_if(|earlier| earlier < event).is_some() {}
@@ -182,5 +221,8 @@ impl RunDetails {
         self.short_writes.clear();
         self.closes.clear();
         self.last_reads.clear();
+        self.captions.clear();
+        self.file_reads.clear();
+        self.has_wrecked_node = false;
     }
 }
