@@ -32,6 +32,9 @@ pub(super) const LIKELY_CAUSES: &str = "likely causes: state in a library that o
 const PROTOCOL_CAUSES: &str = "likely causes: the order of a `HashMap` or `HashSet`, a `static` that \
     outlives a run, an address, or real entropy, clocks or threads, also in a library";
 
+const BYTES_CAUSES: &str = "likely causes: a timestamp, a salt or an id in that file; fix it, or \
+    let `KeyValue` tolerate such bytes with the setting `varying_bytes: true`";
+
 /// The number of reruns that search for a difference. The order of a small set is often the same.
 const RERUNS_MAX: usize = 8;
 
@@ -92,8 +95,20 @@ pub(crate) fn locate(
     let mut reruns = std::iter::from_fn(rerun).take(RERUNS_MAX);
     let other = reruns.find(|other| other.hash != run.hash && !run.is_unrecorded())?;
     let event = differing_event(plan, run, &other, None)?;
-    let causes = if plan.catalog.runs_program { LIKELY_CAUSES } else { PROTOCOL_CAUSES };
+    let causes = if plan.catalog.runs_program {
+        LIKELY_CAUSES
+    } else if differs_in_written_bytes(run, &other) {
+        BYTES_CAUSES
+    } else {
+        PROTOCOL_CAUSES
+    };
     Some(format!("{} is not deterministic: {event}; {causes}", plan.protocol))
+}
+
+/// Returns whether two runs first differ in the bytes of the same write to a file.
+fn differs_in_written_bytes(one: &Run, other: &Run) -> bool {
+    let first = one.entries.iter().zip(&other.entries).find(|(one, other)| one.word != other.word);
+    first.is_some_and(|(one, other)| one.kind == TraceKind::FileWrite && one.text == other.text)
 }
 
 /// Like [`locate`], for a seed that has not been recorded yet.
