@@ -45,10 +45,13 @@ pub(crate) fn changes_read_after<'a>(
 ) -> Vec<Changed<'a>> {
     let Some((crash, earlier_crashes)) = crashes.split_last() else { return Vec::new() };
     let mut files = run.details().files_read(NodeId(crash.who.0), crash.event..=horizon);
-    // A recovery reads no byte of a file that it finds empty.
+    // A recovery reads no byte of a file that it finds empty, as it may after a truncation or a rename.
     let mut changed = Vec::new();
     for (_, change) in changes_before(run, crash) {
-        let (FileChange::Write { file, .. } | FileChange::Length { file, .. }) = *change else {
+        let (FileChange::Write { file, .. }
+        | FileChange::Length { file, .. }
+        | FileChange::Rename(_, file)) = *change
+        else {
             continue;
         };
         if is_without_effect(change) || changed.contains(&file) {
