@@ -51,8 +51,10 @@ impl<P: Protocol> World<P> {
         self.core.observer.trace_mut().details_mut().has_wrecked_node = true;
         if let Some(Session { disk, reads, .. }) = session {
             *self.core.storage(node).disk_mut() = disk;
-            self.core.record_reads(node, reads.as_deref().unwrap_or_default());
-            self.core.observer.trace_mut().details_mut().last_reads = reads.unwrap_or_default();
+            let mut reads = reads.unwrap_or_default();
+            self.core.record_reads(node, &reads);
+            reads.retain(|(_, range)| !range.is_empty());
+            self.core.observer.trace_mut().details_mut().last_reads = reads;
         }
         // The built-in protocols have no destructor that panics, and some must free a process.
         if self.core.catalog.is_users {

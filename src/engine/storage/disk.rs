@@ -254,7 +254,7 @@ impl Disk {
                 self.file_mut(file.id).set_length(file.name, length, position);
             }
             FileEffect::Reserve(file, ref range) => {
-                self.file_mut(file.id).reserved.insert(range.clone())
+                self.file_mut(file.id).reserved.insert(range.clone());
             }
         }
     }

@@ -319,7 +319,7 @@ impl Session {
 
     fn note_read(&mut self, file: OpenFile, range: Range<u32>) {
         self.exposed_rules.extend(self.disk.expose_bit_flips(file.id, range.clone()));
-        if let Some(reads) = self.reads.as_mut().filter(|_| !range.is_empty()) {
+        if let Some(reads) = self.reads.as_mut() {
             match reads.last_mut() {
                 Some((name, last))
                     if *name == file.name && (last.start..=last.end).contains(&range.start) =>

@@ -16,10 +16,13 @@ use super::{
 };
 use crate::{
     base::quantity::Probability,
-    engine::api::{
-        context::Ctx,
-        invariants::{Cluster, Invariant},
-        protocol::Protocol,
+    engine::{
+        api::{
+            context::Ctx,
+            invariants::{Cluster, Invariant},
+            protocol::Protocol,
+        },
+        storage::disk::Disk,
     },
     protocols::prelude::*,
 };
@@ -294,7 +297,7 @@ impl Caller {
 fn remove_files<P: Protocol>(ctx: &mut Ctx<'_, P>) -> io::Result<()> {
     let disk = ctx.disk();
     // A directory sorts before its contents.
-    for path in ctx.with_disk(|disk| disk.tree()).0.keys().rev() {
+    for path in ctx.with_disk(Disk::tree).0.keys().rev() {
         disk.remove(path)?;
     }
     disk.sync_dir()

@@ -174,7 +174,7 @@ impl Content {
     /// Returns the pages that are not all zeros, with their numbers.
     fn nonzero_pages(&self) -> Vec<(u32, super::Bytes)> {
         let mut pages: Vec<(u32, super::Bytes)> = Vec::new();
-        for extent in self.extents.iter() {
+        for extent in &self.extents {
             let next_page = pages.last().map_or(0, |(page, _)| page + 1);
             let first_page = next_page.max(extent.start / PAGE_BYTES);
             for page in first_page..extent.end().div_ceil(PAGE_BYTES) {

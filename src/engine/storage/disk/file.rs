@@ -11,7 +11,7 @@
 
 use super::{
     Bytes, Content, FileName, SECTOR_BYTES, SectorBatch, Stamp, TransferExtent, WriteSeq,
-    unsynced::{self, Position, UnsyncedWrites},
+    unsynced::{self, Position, UnsyncedWrite, UnsyncedWrites},
 };
 use crate::{
     base::list::List,
@@ -207,7 +207,7 @@ impl File {
     pub(super) fn flush_drive_cache(&mut self, rules: DiskRules) {
         // If a write changes the length, the order of the writes matters.
         let count = self.unsynced.faked;
-        if rules.is_real() || self.unsynced.writes[..count].iter().any(|it| it.is_length()) {
+        if rules.is_real() || self.unsynced.writes[..count].iter().any(UnsyncedWrite::is_length) {
             self.unsynced.persist_oldest(count, &mut self.stable, rules);
             return self.drive_cache.clear();
         }

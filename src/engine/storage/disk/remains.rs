@@ -148,14 +148,14 @@ impl Disk {
     fn add_dependencies(&self, remains: &mut Remains) {
         loop {
             self.keep_data_of_replacing_renames(remains);
-            for (id, file) in remains.files.iter_mut() {
+            for (id, file) in &mut remains.files {
                 file.progress = Some(file.needed_progress(self.file(*id), self.rules));
             }
             if !self.rules.has_journal() || !self.keep_names_before_lengths(remains) {
                 break;
             }
         }
-        for (id, file) in remains.files.iter_mut() {
+        for (id, file) in &mut remains.files {
             file.settle(self.file(*id));
         }
     }

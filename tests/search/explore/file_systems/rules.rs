@@ -113,10 +113,10 @@ impl Model {
                 self.change_file(path, Some(*offset..offset + length), |bytes| {
                     bytes.resize(bytes.len().max(offset + length), 0);
                     bytes[*offset..offset + length].fill(letter);
-                })?
+                })?;
             }
             Call::SetLen(path, length) => {
-                self.change_file(path, None, |bytes| bytes.resize(*length, 0))?
+                self.change_file(path, None, |bytes| bytes.resize(*length, 0))?;
             }
             Call::Sync(path) => self.sync(self.find(path)?),
             Call::SyncDirectory(path) if self.system == FileSystem::Posix => {
@@ -129,7 +129,7 @@ impl Model {
                 self.commit_names(self.names.len());
             }
             Call::SyncDirectory(_) | Call::SyncAllDirectories => {
-                self.commit_names(self.names.len())
+                self.commit_names(self.names.len());
             }
             Call::Rename(from, to) => {
                 let file = self.find(from)?;

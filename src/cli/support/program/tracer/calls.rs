@@ -163,48 +163,55 @@ impl Calls<'_, '_> {
     #[expect(non_upper_case_globals, reason = "the names of the C library")]
     fn dispatch(&mut self, stop: &Stop) -> Served {
         use libc::*;
-        let [a, b, c, d, e, _] = stop.arguments();
+        let [arg0, arg1, arg2, arg3, arg4, _] = stop.arguments();
         match stop.number() {
             SYS_write | SYS_pwrite64 | SYS_writev | SYS_pwritev | SYS_pwritev2 => self.write(stop),
-            SYS_ftruncate => self.truncate(stop, stop.target(a), b),
-            SYS_truncate => self.truncate(stop, stop.resolve(HERE, a)?, b),
-            SYS_fallocate => self.allocate(stop, a, b as c_int, (c, d)),
-            SYS_mmap => self.map(stop, e),
+            SYS_ftruncate => self.truncate(stop, stop.target(arg0), arg1),
+            SYS_truncate => self.truncate(stop, stop.resolve(HERE, arg0)?, arg1),
+            SYS_fallocate => self.allocate(stop, arg0, arg1 as c_int, (arg2, arg3)),
+            SYS_mmap => {
+                self.map(stop, arg4);
+                Ok(())
+            }
 
-            SYS_fsync | SYS_fdatasync => self.sync(stop, a),
-            SYS_msync => self.sync_map(stop, a..a.saturating_add(b), c as c_int),
+            SYS_fsync | SYS_fdatasync => self.sync(stop, arg0),
+            SYS_msync => self.sync_map(stop, arg0..arg0.saturating_add(arg1), arg2 as c_int),
             SYS_sync | SYS_syncfs => self.sync_all(stop),
 
-            SYS_open => self.open(stop, HERE, 0, b as c_int),
+            SYS_open => self.open(stop, HERE, 0, arg1 as c_int),
             SYS_creat => self.open(stop, HERE, 0, O_CREAT | O_WRONLY | O_TRUNC),
-            SYS_openat => self.open(stop, a, 1, c as c_int),
-            SYS_openat2 => self.open(stop, a, 1, stop.read_words(c, 1)?[0] as c_int),
-            SYS_mkdir => self.make_directory(stop, stop.resolve(HERE, a)?),
-            SYS_mkdirat => self.make_directory(stop, stop.resolve(a, b)?),
-            SYS_unlink | SYS_rmdir => self.remove(stop, stop.resolve(HERE, a)?),
-            SYS_unlinkat => self.remove(stop, stop.resolve(a, b)?),
-            SYS_rename => self.rename(stop, [stop.resolve(HERE, a)?, stop.resolve(HERE, b)?], 0),
-            SYS_renameat => self.rename(stop, [stop.resolve(a, b)?, stop.resolve(c, d)?], 0),
-            SYS_renameat2 => {
-                self.rename(stop, [stop.resolve(a, b)?, stop.resolve(c, d)?], e as u32)
+            SYS_openat => self.open(stop, arg0, 1, arg2 as c_int),
+            SYS_openat2 => self.open(stop, arg0, 1, stop.read_words(arg2, 1)?[0] as c_int),
+            SYS_mkdir => self.make_directory(stop, stop.resolve(HERE, arg0)?),
+            SYS_mkdirat => self.make_directory(stop, stop.resolve(arg0, arg1)?),
+            SYS_unlink | SYS_rmdir => self.remove(stop, stop.resolve(HERE, arg0)?),
+            SYS_unlinkat => self.remove(stop, stop.resolve(arg0, arg1)?),
+            SYS_rename => {
+                self.rename(stop, [stop.resolve(HERE, arg0)?, stop.resolve(HERE, arg1)?], 0)
             }
+            SYS_renameat => {
+                self.rename(stop, [stop.resolve(arg0, arg1)?, stop.resolve(arg2, arg3)?], 0)
+            }
+            SYS_renameat2 => self.rename(
+                stop,
+                [stop.resolve(arg0, arg1)?, stop.resolve(arg2, arg3)?],
+                arg4 as u32,
+            ),
 
-            SYS_link => {
-                self.refuse_link("hard links", [stop.resolve(HERE, a)?, stop.resolve(HERE, b)?])
-            }
-            SYS_linkat => {
-                self.refuse_link("hard links", [stop.resolve(a, b)?, stop.resolve(c, d)?])
-            }
-            SYS_symlink => self.refuse_link("symbolic links", [None, stop.resolve(HERE, b)?]),
-            SYS_symlinkat => self.refuse_link("symbolic links", [None, stop.resolve(b, c)?]),
-            SYS_copy_file_range => self.refuse_copy("`copy_file_range`", stop.target(c)),
-            SYS_splice => self.refuse_copy("`splice`", stop.target(c)),
-            SYS_sendfile => self.refuse_copy("`sendfile`", stop.target(a)),
-            SYS_vmsplice => self.refuse_copy("`vmsplice`", stop.target(a)),
+            SYS_link => self
+                .refuse_link("hard links", [stop.resolve(HERE, arg0)?, stop.resolve(HERE, arg1)?]),
+            SYS_linkat => self
+                .refuse_link("hard links", [stop.resolve(arg0, arg1)?, stop.resolve(arg2, arg3)?]),
+            SYS_symlink => self.refuse_link("symbolic links", [None, stop.resolve(HERE, arg1)?]),
+            SYS_symlinkat => self.refuse_link("symbolic links", [None, stop.resolve(arg1, arg2)?]),
+            SYS_copy_file_range => self.refuse_copy("`copy_file_range`", stop.target(arg2)),
+            SYS_splice => self.refuse_copy("`splice`", stop.target(arg2)),
+            SYS_sendfile => self.refuse_copy("`sendfile`", stop.target(arg0)),
+            SYS_vmsplice => self.refuse_copy("`vmsplice`", stop.target(arg0)),
             SYS_io_uring_setup => self.refuse("`io_uring`", Errno::ENOSYS),
             SYS_io_setup => self.refuse("Linux's asynchronous I/O", Errno::ENOSYS),
 
-            SYS_getrandom => Ok(self.environment.get_random(stop, a, b)?),
+            SYS_getrandom => Ok(self.environment.get_random(stop, arg0, arg1)?),
             SYS_clock_gettime | SYS_gettimeofday | SYS_time => {
                 Ok(self.environment.get_time(stop)?)
             }

@@ -252,7 +252,7 @@ impl Tracees {
                     return Ok(Stop::of(thread)?);
                 }
                 WaitStatus::Stopped(stopped, signal) if stopped == thread => {
-                    ptrace::syscall(thread, signal)?
+                    ptrace::syscall(thread, signal)?;
                 }
                 status => {
                     self.postponed.push_back(status);

@@ -155,11 +155,10 @@ impl Calls<'_, '_> {
     }
 
     /// Notes a writable shared map. Stores to it make no call, so its pages are compared instead.
-    pub(super) fn map(&mut self, stop: &Stop, descriptor: u64) -> Served {
+    pub(super) fn map(&mut self, stop: &Stop, descriptor: u64) {
         if let Some((path, _)) = stop.target(descriptor).and_then(|it| self.folder.traced_file(&it))
         {
             self.folder.add_map(path);
         }
-        Ok(())
     }
 }
