@@ -138,8 +138,8 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                     "linearizable",
                     "progress",
                 ],
-                "A disk that loses synced data loses acknowledged writes, and the logs of primary \
-                 and standby diverge.",
+                "A disk that loses synced data loses acknowledged writes. If there is a standby, \
+                 the two logs diverge.",
                 &[
                     "wal/disks_that_forget@5",
                     "wal/disks_that_forget@24",

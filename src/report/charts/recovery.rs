@@ -75,14 +75,16 @@ impl Columns {
 
 impl Recovery {
     /// Returns the recovery after a crash of the story: the last one that has lost a record, or else
-    /// the first.
+    /// the first. If the story ends with a recovery that failed, an intact one would mislead.
     pub(in crate::report) fn of(run: &Run, story: &Story) -> Option<Self> {
         let events = story.steps.iter().filter(|step| step.is_lasting_fault());
         let entries = events.filter_map(|step| run.entry(step.event?));
         let crashes = entries.filter(|entry| entry.kind == TraceKind::Crash);
-        let mut all: Vec<Self> = crashes.filter_map(|crash| Self::after(run, crash)).collect();
-        let index = all.iter().rposition(Self::has_loss).unwrap_or(0);
-        (index < all.len()).then(|| all.swap_remove(index))
+        let outcomes: Vec<Option<Self>> = crashes.map(|crash| Self::after(run, crash)).collect();
+        let is_last_recovered = outcomes.last()?.is_some();
+        let mut all: Vec<Self> = outcomes.into_iter().flatten().collect();
+        let index = all.iter().rposition(Self::has_loss).or(is_last_recovered.then_some(0))?;
+        Some(all.swap_remove(index))
     }
 
     fn after(run: &Run, crash: &TraceEntry) -> Option<Self> {
@@ -134,7 +136,7 @@ impl Recovery {
         let lost = describe_records(self.recovered + 1..=self.written);
         let at = self.crashed_at.as_seconds_text(3);
         format!(
-            "The crash of {} at {at} lost {lost}, and its recovery replayed {replayed}",
+            "After the crash of {} at {at}, its recovery replayed {replayed} and lacked {lost}",
             self.node
         )
     }

@@ -96,7 +96,9 @@ impl<'a> Wording<'a> {
         let verb = if run.catalog.is_system() { "run " } else { "" };
         let text = format!("{} asked {asked} to {verb}{request} → {outcome}", call.client);
         let label = if ending.is_some() { request } else { format!("{request}, never answered") };
-        let mark = ArrowStyle::Message.between(client, server).mark(call.invoked_at, &label);
+        let is_lost = reply.is_none() && is_request_lost(run, call, client);
+        let style = if is_lost { ArrowStyle::Lost } else { ArrowStyle::Message };
+        let mark = style.between(client, server).mark(call.invoked_at, &label);
         Step {
             until: call.ending.map(|(at, _)| at),
             operation: Some(call.op),
@@ -156,6 +158,18 @@ pub(super) fn payload_text(run: &Run, entry: &TraceEntry) -> String {
             whole => whole.concat(),
         },
     }
+}
+
+/// Returns whether the first attempt of a call never reached its server.
+fn is_request_lost(run: &Run, call: &HistoryEntry, client: Endpoint) -> bool {
+    let later = &run.entries[run.entries.partition_point(|entry| entry.at < call.invoked_at)..];
+    let is_of_attempt = |entry: &&TraceEntry| {
+        [entry.event, entry.cause].contains(&call.invoked) && ends(entry).0 == client
+    };
+    let attempt = || later.iter().filter(is_of_attempt);
+    // A copy may arrive although another is lost.
+    attempt().any(|entry| matches!(entry.kind, TraceKind::Lose(_)))
+        && attempt().all(|entry| entry.kind != TraceKind::Deliver)
 }
 
 /// Returns the sender and the receiver of an entry's message.

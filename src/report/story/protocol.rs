@@ -157,11 +157,21 @@ impl<'a> ProtocolSlice<'a> {
     fn fact(&self, path: &Path, statement: &Statement<'_>) -> Candidate {
         let run = self.graph.run;
         let turns = &self.graph.turns;
-        let predicate = describe(&run.catalog, &run.signals, statement.signal);
         let event = run.signals[statement.signal].event;
+        let input = statement.entry.and_then(|entry| turns.input(entry.event));
+        // A recovery reads the page cache, which can hold data that a failed sync has dropped.
+        let is_booting = turns.input(event).is_some_and(|input| input.kind == TraceKind::Boot);
+        let (predicate, is_sync) = match statement.fact {
+            Fact::Synced(record) if is_booting => {
+                (format!("treated its log as synced up to record {record}"), false)
+            }
+            fact => (
+                describe(&run.catalog, &run.signals, statement.signal),
+                matches!(fact, Fact::Synced(_)),
+            ),
+        };
         let mut step = Step::of_node(run, statement.node, statement.at, &predicate).in_event(event);
 
-        let input = statement.entry.and_then(|entry| turns.input(entry.event));
         let is_recovered =
             input.is_some_and(|input| input.kind == TraceKind::Boot && Time::ZERO < input.at);
         let mut earlier = turns.statements.iter().take_while(|it| it.signal < statement.signal);
@@ -185,7 +195,7 @@ impl<'a> ProtocolSlice<'a> {
         }
 
         let is_forced = statement.entry.is_some_and(|entry| entry.kind == TraceKind::Force);
-        if is_forced || matches!(statement.fact, Fact::Synced(_)) {
+        if is_forced || is_sync {
             step.marks[0].shape = Shape::Sync(statement.node.into());
         }
         let is_implied = is_recovered && path.edge.kind == EdgeKind::SameSubject;

@@ -242,6 +242,31 @@ fn the_picture_of_a_recovery_shows_the_checkpoint_and_the_replayed_and_lost_reco
     assert_eq!(chart(REPLAYED_LOG, "recovery").csv.lines().nth(1), Some("1,2,synced,replayed"));
 }
 
+#[test]
+fn a_recovery_that_fails_is_not_pictured_by_an_earlier_one() {
+    let (run, plan) = record(&text_of("wal/a_restart_after_a_failed_sync_leaves_a_hole"), 1);
+    assert!(charts::all(&run, &plan).iter().all(|(name, _)| *name != "recovery"));
+}
+
+#[test]
+fn a_recovery_that_reads_unsynced_data_is_not_said_to_sync_it() {
+    let steps = chart(&text_of("wal/recovery_reads_what_a_failed_sync_lost"), "sequence").csv;
+    assert!(steps.contains("treated its log as synced up to record 1"), "{steps}");
+    assert!(!steps.contains("synced its log"), "{steps}");
+}
+
+#[test]
+fn a_request_to_a_node_that_is_down_is_drawn_as_lost() {
+    let lost_arrows = |crash_at: &str| {
+        let text = REPLAYED_LOG.replace("30ms", crash_at);
+        let svg = chart(&text, "sequence").svg;
+        with_class(Document::parse(&svg).unwrap().root(), "untravelled").len()
+    };
+    assert_eq!(lost_arrows("30ms"), 0);
+    // The request itself, and the step that says why it was lost.
+    assert_eq!(lost_arrows("5ms"), 2);
+}
+
 /// Returns the number of arrows that start above the crash of a diagram, and end below its restart.
 fn arrows_across_crash(svg: &str) -> usize {
     let document = Document::parse(svg).unwrap();
