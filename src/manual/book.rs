@@ -16,6 +16,10 @@ use crate::base::{assets::BOOK, text::diagnostic::suggest};
 const MOVED: &[(&str, &str)] = &[
     ("checkers.md#registers", "checkers.md#verdicts"),
     ("checkers.md#safety-and-liveness", "checkers.md#deadlines"),
+    ("compatibility.md#upgrading", "upgrading.md#steps"),
+    ("compatibility.md#version-3", "upgrading.md#version-3"),
+    ("compatibility.md#version-4", "upgrading.md#version-4"),
+    ("compatibility.md#version-5", "upgrading.md#version-5"),
     ("gaps.md", "checkers.md#what-a-pass-covers"),
     ("models.md", "my_log.md#consistency-models"),
     ("my_nodes.md", "my_log.md#node-logs"),

@@ -34,7 +34,7 @@ use crate::{
 ///
 /// It increases only with a change that affects the runs of all scenarios, such as one to the random
 /// draws or to the hash. A correction that affects only some runs keeps the epoch, so that all other
-/// hashes stay valid. The book lists those corrections: see `splitbrain explain compatibility.md`.
+/// hashes stay valid. The book lists those corrections: see `splitbrain explain upgrading.md`.
 pub const ENGINE_EPOCH: u32 = 2;
 
 /// The `label` of a `Crash` entry that no fault caused.
