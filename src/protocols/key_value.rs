@@ -41,6 +41,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::fmt;
 use values::VALUE_BYTES_MIN;
 
+const NODE_NAME: &str = "db";
 const VALUE_BYTES_DEFAULT: u32 = 100;
 const VALUE_BYTES_MAX: u32 = 16 << 20;
 
@@ -55,7 +56,7 @@ const REQUESTS: &[RequestKind] = &[
 ];
 
 fn topology() -> Vec<NodeSpec> {
-    vec![NodeSpec::new("db", "server").serving_clients()]
+    vec![NodeSpec::new(NODE_NAME, "server").serving_clients()]
 }
 
 /// The result of a call of a storage engine. `?` converts any error.

@@ -152,7 +152,8 @@ fn greeter(settings: &str) -> String {
 fn places(habit: &str) -> [(String, &'static str); 3] {
     let store = format!(
         r#"Scenario(title: "t", protocol: Store(engine: (opening: {habit})),
-            workload: Rows(clients: 1, think: "3ms", keys: 2, until: "5ms"), run: (for: "50ms"))"#
+            workload: Rows(clients: 1, think: "3ms", keys: 2, renames: "0%", until: "5ms"),
+            run: (for: "50ms"))"#
     );
     [
         (greeter(&format!("handler: {habit}")), "n2's handler on_message"),
@@ -346,6 +347,15 @@ fn a_stack_overflow_prints_its_seed() {
         let (_, text) = folder.run("run stuck.ron@7");
         assert!(text.contains(place) && text.contains("has overflowed its stack"), "{text}");
     }
+}
+
+/// A workload with renames makes the loader open the engine, to see whether it has `batch`.
+#[test]
+fn an_engine_that_blocks_while_its_scenario_is_loaded_is_named() {
+    let (scenario, place) = &places("Blocks")[2];
+    let folder = Folder::new("loading", &scenario.replace("\"0%\"", "\"50%\""));
+    let (code, text) = folder.run(&format!("sweep stuck.ron {LIMIT}"));
+    assert!(code == Some(1) && text.contains(&format!("{place} has not returned")), "{text}");
 }
 
 #[test]

@@ -192,7 +192,7 @@ fn a_scenario_of_a_newer_version_gets_one_error_at_that_version() {
     let folder = Folder::new("newer_scenario");
     let text = fs::read_to_string(released_path("runs/retried_call.ron")).unwrap();
     for (fields, message) in [
-        ("version: 6, novelty: 1,", "reads versions up to 5"),
+        ("version: 7, novelty: 1,", "reads versions up to 6"),
         ("version: 0,", "versions start at 1"),
         ("version: \"2\",", "error[SB"),
         ("version: 2, version: 2,", "error[SB"),
@@ -210,7 +210,7 @@ fn a_recording_of_a_newer_format_or_version_asks_for_a_newer_splitbrain() {
     for (format, version, message) in [
         (3, json!(2), "has format 3, but this splitbrain reads formats up to 2: open it with"),
         (3, json!("2.1"), "has format 3"),
-        (2, json!(6), "reads versions up to 5: open the file with a newer splitbrain"),
+        (2, json!(7), "reads versions up to 6: open the file with a newer splitbrain"),
         (2, Value::Null, "damaged: it has no `version`"),
     ] {
         let mut recording = read_json(&released_path("runs/retried_call.run"));

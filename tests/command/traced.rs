@@ -62,6 +62,32 @@ fn leftovers(folder: &Folder) -> Vec<String> {
     folder.read("boots").lines().filter(remains).map(str::to_owned).collect()
 }
 
+/// Returns the fingerprint of an engine whose recovery answers with this error.
+fn fingerprint_of_error(name: &str, error: &str) -> String {
+    let on_open = format!("[ ! -f key0 ] || {{ echo 'err {error}'; exec cat >/dev/null; }}");
+    let folder = with_driver(name, &on_open, &format!("{SAVE}; sync ."));
+    let screen = folder.expect(1, &["sweep", "s.ron", "-n", "1", "--program", "sh driver.sh"]);
+    screen.split_whitespace().find(|word| word.starts_with("no_errors/")).unwrap().to_owned()
+}
+
+#[test]
+fn different_errors_have_different_fingerprints_so_that_a_quarantine_hides_only_one() {
+    let checksum = fingerprint_of_error("checksum", "wrong checksum at byte 512");
+    assert_eq!(checksum, fingerprint_of_error("offset", "wrong checksum at byte 4096"));
+    assert_ne!(checksum, fingerprint_of_error("header", "the header is malformed"));
+}
+
+#[test]
+fn the_scenario_in_the_book_runs() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("book/src/storage_engines.md");
+    let page = fs::read_to_string(path).unwrap();
+    let scenario = page.split("```ron\n").nth(1).unwrap().split("```").next().unwrap();
+    let folder = with_driver("book", "", SAVE);
+    folder.write("s.ron", scenario);
+    // The driver is not atomic, and ignores the second pair of a `set`.
+    assert!(run(&folder, 1, &[]).contains("crash_consistency"));
+}
+
 fn wait_until(mut is_done: impl FnMut() -> bool) {
     for _ in 0..3_000 {
         if is_done() {

@@ -108,8 +108,12 @@ impl Checker for Invariants {
                 InvariantKind::Sometimes => sometimes(status),
                 InvariantKind::Assumption => continue,
             };
-            // One fingerprint per invariant, so that its message can be reworded.
-            results.push(result.with_failure_kind("invariant"));
+            if status.info.quotes_error {
+                results.push(result);
+            } else {
+                // One fingerprint per invariant, so that its message can be reworded.
+                results.push(result.with_failure_kind("invariant"));
+            }
         }
         results
     }

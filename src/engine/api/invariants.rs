@@ -166,6 +166,11 @@ impl<P: Protocol> Invariant<P> {
         self
     }
 
+    pub(crate) fn quoting_error(mut self) -> Self {
+        self.info.quotes_error = true;
+        self
+    }
+
     fn stateless<R: InvariantResult>(
         name: &'static str,
         kind: InvariantKind,
@@ -190,7 +195,14 @@ impl<P: Protocol> Invariant<P> {
 }
 
 fn info_of(name: &'static str, kind: InvariantKind) -> InvariantInfo {
-    InvariantInfo { name, kind, has_memory: false, reads_history: false, meaning: None }
+    InvariantInfo {
+        name,
+        kind,
+        has_memory: false,
+        reads_history: false,
+        quotes_error: false,
+        meaning: None,
+    }
 }
 
 impl<P: Protocol> Clone for Invariant<P> {

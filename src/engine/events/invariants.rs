@@ -19,6 +19,8 @@ pub struct InvariantInfo {
     pub(crate) kind: InvariantKind,
     pub(crate) has_memory: bool,
     pub(crate) reads_history: bool,
+    /// Whether its message quotes an error, so that different messages are different failures.
+    pub(crate) quotes_error: bool,
     /// What a built-in invariant demands, for `explain`.
     pub(crate) meaning: Option<&'static str>,
 }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::engine::{
     api::{context::Ctx, disk_handle::DiskHandle, replayable::Replayable},
-    sim::progress::Section,
+    sim::progress::{Place, Section, announce},
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -94,6 +94,10 @@ pub(super) fn lacks_batch<E: KeyValueEngine>(settings: &E::Settings) -> bool {
         let result = E::open(disk, settings).and_then(|mut engine| engine.batch(&[]));
         result.is_err_and(|error| error.is::<NoBatch>())
     };
-    DiskHandle::with_empty_disk(|disk| catch_unwind(AssertUnwindSafe(|| try_batch(disk))))
-        .unwrap_or(false)
+    // If it hangs or overflows its stack here, the first boot of every seed would.
+    announce(Place::Handler("on_boot"), super::NODE_NAME);
+    let result =
+        DiskHandle::with_empty_disk(|disk| catch_unwind(AssertUnwindSafe(|| try_batch(disk))));
+    announce(Place::Unknown, "");
+    result.unwrap_or(false)
 }

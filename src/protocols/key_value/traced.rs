@@ -136,6 +136,7 @@ impl Protocol for Engine {
         let mut invariants = caller::invariants();
         invariants.extend([
             Invariant::<Self>::always("no_errors", |it| lacks(it, Property::NoErrors))
+                .quoting_error()
                 .meaning("the engine opens after every crash, and returns no error unless a fault of the disk explains it"),
             Invariant::<Self>::always("atomic_creation", |it| lacks(it, Property::AtomicCreation))
                 .meaning("the engine also opens after a crash that precedes its first acknowledged write"),
@@ -174,8 +175,8 @@ impl Engine {
         match error {
             None => {}
             Some(Unexplained { text, follows_interrupted_creation: true }) => {
-                let summary = text.lines().next().unwrap_or_default();
-                let text = format!("after a crash during the engine's creation, {summary}");
+                let error = driver::quoted(&text);
+                let text = format!("after a crash before its first acknowledged write, {error}");
                 self.caller.report(Property::AtomicCreation, text);
             }
             Some(Unexplained { text, .. }) if driver.has_ended => {

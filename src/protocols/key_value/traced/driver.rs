@@ -130,7 +130,8 @@ impl<'r> Driver<'r> {
     }
 }
 
-fn quoted(text: &str) -> String {
+/// Returns the start of a text, on one line.
+pub(super) fn quoted(text: &str) -> String {
     sanitize(&text.trim().replace('\n', " ⏎ ").chars().take(QUOTED_MAX).collect::<String>())
 }
 
