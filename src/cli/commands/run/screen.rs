@@ -24,7 +24,7 @@ use std::path::Path;
 /// The number of lines of the timeline that a run that hangs shows without `--trace`.
 const LINES_BEFORE_HANG: usize = 20;
 /// A longer pass is not recorded for its story, so that its summary costs only one outlined run.
-const REQUEST_STORY_EVENTS_MAX: u64 = 50_000;
+const REQUEST_STORY_EVENTS_MAX: u64 = 20_000;
 
 impl ScenarioRunner<'_> {
     pub(super) fn print_screen(
