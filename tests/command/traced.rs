@@ -203,7 +203,7 @@ fn an_interrupted_creation_is_a_failure_of_its_own_that_a_setting_excludes() {
     );
     let screen = run(&folder, 1, &[]);
     assert!(
-        screen.contains("atomic_creation: at 0.002s, after a crash during the engine's"),
+        screen.contains("atomic_creation: at 0.002s, after a crash before its first"),
         "{screen}"
     );
     run(&folder, 0, &["--set", "protocol.atomic_creation=false"]);
