@@ -180,11 +180,11 @@ fn new_recordings_and_shrunk_scenarios_state_the_current_version() {
     folder.call(0, &["run", "s.ron", "--set", "script=(messages: [])", "--record", "s.run"]);
     let recording = read_json(&folder.0.join("s.run"));
     assert_eq!(recording["schema"], "splitbrain.run/2");
-    assert_eq!(recording["version"], 5);
-    assert_eq!(folder.version_after_shrinking("s.run"), "5");
+    assert_eq!(recording["version"], 6);
+    assert_eq!(folder.version_after_shrinking("s.run"), "6");
 
     folder.call(0, &["shrink", "s.ron@1", "--budget", "20", "-o", "shrunk.ron"]);
-    assert_eq!(folder.version_after_shrinking("shrunk.ron@1"), "5");
+    assert_eq!(folder.version_after_shrinking("shrunk.ron@1"), "6");
 }
 
 #[test]
