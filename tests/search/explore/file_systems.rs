@@ -282,6 +282,13 @@ fn the_law_holds_for_every_pair_of_calls() {
 }
 
 #[test]
+fn a_growth_that_a_later_write_needs_can_still_stop_early() {
+    let a = || "a".to_owned();
+    let calls = [Call::SetLen(a(), 1), Call::Write(a(), 3, 2), Call::Write(a(), 0, 1)];
+    assert_eq!(find_breach(&calls, FileSystem::Simple, 6), None);
+}
+
+#[test]
 fn version_5_keeps_its_impossible_images() {
     let a = || "a".to_owned();
     for first in [Call::SetLen(a(), 0), Call::SetLen(a(), 6)] {

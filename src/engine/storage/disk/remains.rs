@@ -256,7 +256,13 @@ impl FileRemains {
             }
             progress = progress.max(progress_for(file, index, remains, rules));
         }
-        progress
+        // Each write has asked for a least length, and a growth can stop only inside its own data.
+        match (progress.partial, file.unsynced.writes.get(progress.whole)) {
+            (Some(length), Some(write)) if write.new_length().is_some() => {
+                LengthProgress::reaching(length, progress.whole, write)
+            }
+            _ => progress,
+        }
     }
 
     /// Marks the changes of length that survive with others, and drops the data beyond the file's end.
@@ -339,8 +345,6 @@ fn progress_for(
     }
     let reaches_it = |at: &usize| writes[*at].new_length().is_some_and(|length| data_end <= length);
     // None does if a failed sync has dropped the write that extended the file.
-    match (progress.whole..index).find(reaches_it) {
-        Some(at) => LengthProgress::reaching(data_end, at, &writes[at]),
-        None => LengthProgress { whole: index, partial: Some(data_end) },
-    }
+    let growth = (progress.whole..index).find(reaches_it).unwrap_or(index);
+    LengthProgress { whole: growth, partial: Some(data_end) }
 }
