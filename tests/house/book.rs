@@ -13,7 +13,8 @@
 //!
 //! A transcript is `$ splitbrain …`, what is printed, and `? 1` where the exit code is not 0. A
 //! command may end in `| head -12`, `| tail -5` or `| grep ^word`, which are done here and not by a
-//! shell.
+//! shell. A line that ends in `\` continues on the next one. `lessons.rs` checks the figures in
+//! `figures/lessons`.
 //!
 //! A block of RON whose first line is `// NAME.ron` is saved under that name, and each later `diff`
 //! block edits it, or the file in its line `--- PATH`. The transcripts of such a page run in an empty folder.
@@ -32,17 +33,17 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn book_source() -> PathBuf {
+pub(crate) fn book_source() -> PathBuf {
     root().join("book/src")
 }
 
 /// Returns whether `SPLITBRAIN_BLESS` is set, which makes tests overwrite their expected output.
-fn is_blessing() -> bool {
+pub(crate) fn is_blessing() -> bool {
     std::env::var_os("SPLITBRAIN_BLESS").is_some()
 }
 
 /// Returns the files below `book/src` with this suffix, as relative paths.
-fn files(suffix: &str) -> Vec<String> {
+pub(crate) fn files(suffix: &str) -> Vec<String> {
     fn collect_files(folder: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
@@ -58,11 +59,11 @@ fn files(suffix: &str) -> Vec<String> {
     names
 }
 
-fn page(name: &str) -> String {
+pub(crate) fn page(name: &str) -> String {
     fs::read_to_string(book_source().join(name)).unwrap_or_default()
 }
 
-fn empty_folder(name: &str) -> PathBuf {
+pub(crate) fn empty_folder(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("book").join(name.replace('/', "_"));
     if folder.exists() {
         fs::remove_dir_all(&folder).unwrap();
@@ -93,7 +94,7 @@ fn folder(name: &str) -> PathBuf {
 }
 
 /// Splits a line into arguments as a shell does: at spaces outside of quotes.
-fn shell_words(line: &str) -> Vec<String> {
+pub(crate) fn shell_words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     for c in line.chars() {
         match (c, quote) {
@@ -112,7 +113,7 @@ fn shell_words(line: &str) -> Vec<String> {
 
 /// Runs `splitbrain` in `folder`. Returns stdout followed by stderr, and the exit code if it is not
 /// 0.
-fn run(folder: &Path, arguments: &[String]) -> (String, Option<i32>) {
+pub(crate) fn run(folder: &Path, arguments: &[String]) -> (String, Option<i32>) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.current_dir(folder).args(arguments).env("GITHUB_WORKSPACE", folder);
     for variable in ["NO_COLOR", "CLICOLOR", "CLICOLOR_FORCE", "COLUMNS"] {
@@ -123,10 +124,28 @@ fn run(folder: &Path, arguments: &[String]) -> (String, Option<i32>) {
     (text(output.stdout) + &text(output.stderr), output.status.code().filter(|code| *code != 0))
 }
 
+/// Returns the commands of a `console` block as they are written, with their continuation lines.
+pub(crate) fn commands(block: &str) -> Vec<String> {
+    let mut found = Vec::<String>::new();
+    for line in block.lines() {
+        if let Some(unfinished) = found.last_mut().filter(|last| last.ends_with('\\')) {
+            unfinished.push('\n');
+            unfinished.push_str(line);
+        } else if let Some(command) = line.strip_prefix("$ ") {
+            found.push(command.to_owned());
+        }
+    }
+    found
+}
+
 /// Runs a `splitbrain` command line from the book, emulating a pipe to `head`, `tail` or `grep`.
 /// Returns the output, followed by `? CODE` if the command failed.
 fn transcript(folder: &Path, line: &str) -> String {
-    let (command, pipe) = line.split_once(" | ").map_or((line, None), |(c, pipe)| (c, Some(pipe)));
+    let line = line.replace("\\\n", "");
+    let (command, pipe) = match line.split_once(" | ") {
+        Some((command, pipe)) => (command, Some(pipe)),
+        None => (line.as_str(), None),
+    };
     let mut arguments = shell_words(command);
     assert_eq!(arguments.first().map(String::as_str), Some("splitbrain"), "{line}");
     arguments.remove(0);
@@ -200,9 +219,10 @@ pub(crate) fn regenerate_transcripts(name: &str, page: &str) -> (String, usize) 
                 fs::write(&file, patched(fs::read_to_string(&file).unwrap(), diff)).unwrap();
             }
             ("console", ..) => {
-                let commands = block.lines().filter_map(|line| line.strip_prefix("$ "));
-                count += commands.clone().count();
+                let commands = commands(&block);
+                count += commands.len();
                 block = commands
+                    .iter()
                     .map(|command| format!("$ {command}\n{}", transcript(&folder, command)))
                     .collect();
             }
@@ -252,6 +272,9 @@ fn figures() -> Vec<(String, String, String, String)> {
         while let Some((_, after)) = rest.split_once("figures/") {
             rest = after;
             let file = after.split(')').next().unwrap();
+            if file.starts_with("lessons/") {
+                continue;
+            }
             let (scenario, picture) = file.split_once('@').unwrap();
             let (seed, kind) = picture.split_once('.').unwrap();
             let scenario = format!("scenarios/{}.ron", scenario.replace("--", "/"));
@@ -286,7 +309,7 @@ fn every_figure_matches_the_chart_generated_from_its_scenario() {
     let shown: BTreeSet<&str> = figures.iter().map(|figure| figure.0.as_str()).collect();
     for file in files(".svg") {
         let file = file.trim_start_matches("figures/");
-        assert!(shown.contains(file), "{file} is shown on no page");
+        assert!(shown.contains(file) || file.starts_with("lessons/"), "{file} is shown on no page");
     }
 }
 
@@ -570,4 +593,10 @@ fn arguments_are_split_as_a_shell_does() {
     let expected =
         ["splitbrain", "run", "a.ron", "--set", "ablate=[\"X\"]", "--set", "b='c d'", ""];
     assert_eq!(shell_words(line), expected);
+}
+
+#[test]
+fn a_command_continues_after_a_backslash() {
+    let block = "$ splitbrain run a \\\n    --seed 2\nPASS\n$ splitbrain list\n";
+    assert_eq!(commands(block), ["splitbrain run a \\\n    --seed 2", "splitbrain list"]);
 }

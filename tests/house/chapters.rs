@@ -5,7 +5,7 @@
 //! ```
 //!
 //! `system.md` is exempt: it documents a modelling language, not one protocol. `book.rs` compares
-//! the titles with `SUMMARY.md`.
+//! the titles with `SUMMARY.md`. A chapter may open with a lesson, which `lessons.rs` checks.
 
 use std::{
     fs,
@@ -56,7 +56,7 @@ fn every_protocol_chapter_has_the_same_sections() {
     let mut errors = Vec::new();
     for (name, text) in chapters() {
         let sections = headings(&text, "## ");
-        if sections != OUTLINE {
+        if sections.strip_prefix(&["Lesson"]).unwrap_or(&sections) != OUTLINE {
             errors.push(format!("{name} has {sections:?}"));
         }
     }
