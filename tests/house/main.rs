@@ -12,6 +12,7 @@ mod chapters;
 mod diagrams;
 mod documents;
 mod gallery;
+mod lessons;
 #[path = "../common/parallel.rs"]
 mod parallel;
 #[path = "../common/repository.rs"]
