@@ -460,7 +460,7 @@ macro_rules! settings {
         $visible:vis struct $name:ident {
             $(
                 $(#[$($inner:tt)*])*
-                $access:vis $field:ident: $type:ty $(= $default:expr)? $(=> $bounds:expr)?
+                $access:vis $field:ident: $type:ty $(as $written:ty)? $(= $default:expr)? $(=> $bounds:expr)?
             ),* $(,)?
         }
         $($rest:tt)*
@@ -475,7 +475,9 @@ macro_rules! settings {
         impl $crate::base::settings::Described for $name {
             fn form() -> $crate::base::settings::SettingsSchema {
                 const FIELDS: &[$crate::base::settings::FieldSchema] =
-                    &[$($crate::settings!(@field $field: $type, ($($bounds)?) $([$($inner)*])*)),*];
+                    &[$($crate::settings!(
+                        @field $field: ($($written,)? $type,), ($($bounds)?) $([$($inner)*])*
+                    )),*];
                 $crate::base::settings::SettingsSchema::Fields(FIELDS)
             }
 
@@ -502,7 +504,12 @@ macro_rules! settings {
                 $(#[$($inner:tt)*])*
                 $variant:ident
                 $(($($(#[$($of_value:tt)*])* $value:ty $(=> $of:expr)?),+ $(,)?))?
-                $({ $($(#[$($of_field:tt)*])* $field:ident: $type:ty $(=> $bounds:expr)?),* $(,)? })?
+                $({
+                    $(
+                        $(#[$($of_field:tt)*])*
+                        $field:ident: $type:ty $(as $written:ty)? $(=> $bounds:expr)?
+                    ),* $(,)?
+                })?
             ),* $(,)?
         }
         $($rest:tt)*
@@ -525,7 +532,9 @@ macro_rules! settings {
                         meaning: $crate::settings!(@meaning [] $([$($inner)*])*),
                         holds: $crate::settings!(@holds
                             $(($($value, ($($of)?)),+))?
-                            $({ $($field: $type, ($($bounds)?), [$([$($of_field)*])*])* })?
+                            $({ $(
+                                $field: ($($written,)? $type,), ($($bounds)?), [$([$($of_field)*])*]
+                            )* })?
                         ),
                     }),*
                 ];
@@ -557,7 +566,8 @@ macro_rules! settings {
         }
     };
     (@default $name:ident { $($field:ident,)* }) => {};
-    (@field $field:ident: $type:ty, ($($bounds:expr)?) $($attributes:tt)*) => {
+    // A field that is declared with `as` has the schema of that type, by which the loader reads it.
+    (@field $field:ident: ($type:ty, $($stored:ty,)?), ($($bounds:expr)?) $($attributes:tt)*) => {
         $crate::base::settings::FieldSchema {
             name: $crate::base::settings::plain(stringify!($field)),
             meaning: $crate::settings!(@meaning [] $($attributes)*),
@@ -575,9 +585,9 @@ macro_rules! settings {
     (@holds ($($value:ty, $of:tt),+)) => {
         $crate::base::settings::SettingsSchema::Tuple(&[$($crate::settings!(@value $value, $of)),+])
     };
-    (@holds { $($field:ident: $type:ty, $bounds:tt, [$($attributes:tt)*])* }) => {
+    (@holds { $($field:ident: $types:tt, $bounds:tt, [$($attributes:tt)*])* }) => {
         $crate::base::settings::SettingsSchema::Fields(
-            &[$($crate::settings!(@field $field: $type, $bounds $($attributes)*)),*],
+            &[$($crate::settings!(@field $field: $types, $bounds $($attributes)*)),*],
         )
     };
     (@value $value:ty, ()) => { <$value as $crate::base::settings::Described>::form };

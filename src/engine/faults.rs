@@ -19,6 +19,7 @@ mod decision_log;
 mod exit;
 pub(super) mod injection;
 mod lost_records;
+mod parts;
 pub(super) mod pending;
 mod random;
 pub mod script;
@@ -32,6 +33,7 @@ use crate::{
 };
 
 pub(crate) use class::{FaultClass, fault_name};
+pub(crate) use parts::WrittenRule;
 
 #[doc(hidden)]
 #[deprecated]
@@ -40,7 +42,8 @@ pub use super::compat::faults::*;
 /// One entry of a scenario's `faults`.
 #[derive(Clone, Debug)]
 pub struct FaultRule {
-    /// The fault rule's name, unique in the scenario. It seeds all its random draws.
+    /// The fault rule's name, which seeds all its random draws. An entry that selects several nodes
+    /// or occurrences becomes consecutive rules with one name.
     pub id: String,
     /// The condition under which the fault rule fires.
     pub when: FaultCondition,

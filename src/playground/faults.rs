@@ -42,12 +42,12 @@ pub(super) fn faults(plan: &Plan, run: &Run) -> Option<Value> {
     let tree = SyntaxTree::parse(text).ok()?;
     let items = |path| tree.find(text, path).map_or(&[][..], SyntaxNode::items);
     let rules = scenario.faults.iter().zip(items("faults")).map(|(fault, node)| {
-        let report = run.rules.iter().find(|rule| rule.id == fault.id);
+        let parts = run.rules.iter().filter(|rule| rule.id == fault.id);
         let rule = plan.setup.rules.iter().find(|rule| rule.id == fault.id);
         json!({
             "id": fault.id,
             "text": node.text(text),
-            "injected": report.map_or(0, |report| report.counts.fired),
+            "injected": parts.map(|part| part.counts.fired).sum::<u64>(),
             "links": rule.map_or_else(Vec::new, |rule| blocked_links(&rule.what)),
         })
     });

@@ -109,7 +109,7 @@ struct CountersJson<'a> {
     flushes: u64,
     steps: Table<&'a str, u64>,
     nodes: NodeCountsJson,
-    faults: Table<&'a str, FaultCountsJson>,
+    faults: Table<String, FaultCountsJson>,
     operations: OperationCountsJson,
     events: u64,
 }
@@ -206,6 +206,7 @@ fn counters_json(run: &Run) -> CountersJson<'_> {
     let totals = CostTotals::of(run);
     let counters = &run.counters;
     let steps = run.catalog.steps.iter().zip(&counters.steps);
+    let rules = RuleReport::merge_parts(&run.rules);
     CountersJson {
         messages: messages(run),
         messages_by_role: messages_by_role(run),
@@ -216,7 +217,7 @@ fn counters_json(run: &Run) -> CountersJson<'_> {
         flushes: counters.flushes,
         steps: steps.map(|(step, times)| (step.name, *times)).collect(),
         nodes: nodes(run),
-        faults: run.rules.iter().map(|rule| (rule.id.as_str(), fault(rule))).collect(),
+        faults: rules.iter().map(|rule| (rule.id.clone(), fault(rule))).collect(),
         operations: operations(run),
         events: counters.events,
     }

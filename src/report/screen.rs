@@ -155,7 +155,7 @@ impl SummaryWriter {
         self.waiting(run);
         self.requests(run);
         self.costs(run);
-        self.faults(&run.rules);
+        self.faults(&RuleReport::merge_parts(&run.rules));
         self.address(address, run, context);
     }
 

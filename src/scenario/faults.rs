@@ -13,6 +13,7 @@
 use super::{
     model::{DurationSpec, Fault, Group, TargetNode},
     resolve::{Resolver, fixed},
+    selection::{NodeGroup, Side, Targets},
 };
 use crate::{
     base::{quantity::Offset, time::serialize_as_text},
@@ -43,11 +44,11 @@ pub enum FaultSpec {
     /// handler exactly where it fires, and `At` crashes at exactly that time. With a random time
     /// (`Times`, `Poisson`), half of the crashes occur between the effects of the node's next
     /// handler, because effects share a timestamp and no time falls between them; `cut: Boundary`
-    /// turns this off. At equal times, faults come before disk completions, and those before
+    /// turns this off, and so does a crash of several nodes. At equal times, faults come before disk completions, and those before
     /// deliveries, timers and clients, so a crash at the time of an arrival loses the message.
     Crash {
         /// The node to crash.
-        node: TargetNode,
+        node: TargetNode as Targets,
         /// How long the node stays down.
         down: DurationSpec,
         /// Whether the crash may interrupt a handler.
@@ -73,7 +74,7 @@ pub enum FaultSpec {
     /// the final fault-free period (`quiet_tail`) repairs resumes, even with `for: "forever"`.
     Pause {
         /// The node to pause.
-        node: TargetNode,
+        node: TargetNode as Targets,
         /// The duration of the pause.
         r#for: DurationSpec,
     },
@@ -81,7 +82,7 @@ pub enum FaultSpec {
     /// before which the fault is injected.
     Slow {
         /// The node to slow down.
-        node: TargetNode,
+        node: TargetNode as Targets,
         /// The minimum duration of each handler.
         #[serde(serialize_with = "serialize_as_text")]
         service: Duration,
@@ -93,7 +94,7 @@ pub enum FaultSpec {
     /// sync. Only shared syncs, such as a group commit, do not block it.
     StallDisk {
         /// The node whose disk stalls.
-        node: TargetNode,
+        node: TargetNode as Targets,
         /// The duration of the stall.
         r#for: DurationSpec,
     },
@@ -106,7 +107,7 @@ pub enum FaultSpec {
     /// logs; the others affect only raw files.
     BadDisk {
         /// The node whose disk misbehaves.
-        node: TargetNode,
+        node: TargetNode as Targets,
         /// The kind of disk fault.
         how: DiskFault,
         /// The duration of `Lies`, `Full` or `Slow`.
@@ -121,7 +122,7 @@ pub enum FaultSpec {
     /// reading them.
     FailForce {
         /// The node whose sync fails.
-        node: TargetNode,
+        node: TargetNode as Targets,
         /// How long the node stays down.
         down: DurationSpec,
         /// The number of unsynced log records that survive; random by default.
@@ -143,7 +144,7 @@ pub enum FaultSpec {
     /// the repaired nodes (the core), even with `for: "forever"`. Other nodes stay partitioned.
     Cut {
         /// The sides of the partition.
-        groups: Vec<Group>,
+        groups: Vec<Group> as Vec<Side>,
         /// The duration of the partition.
         r#for: DurationSpec,
         /// Whether messages that arrive during the partition are dropped or buffered.
@@ -155,9 +156,9 @@ pub enum FaultSpec {
     /// partition heals between the repaired nodes (the core). Other nodes stay partitioned.
     CutOneWay {
         /// The senders.
-        from: Group,
+        from: Group as Side,
         /// The receivers.
-        to: Group,
+        to: Group as Side,
         /// The duration of the partition.
         r#for: DurationSpec,
         /// Whether messages that arrive during the partition are dropped or buffered.
@@ -167,9 +168,9 @@ pub enum FaultSpec {
     /// A link is slow: its messages take `factor` times as long.
     SlowLink {
         /// The senders.
-        from: Group,
+        from: Group as NodeGroup,
         /// The receivers.
-        to: Group,
+        to: Group as NodeGroup,
         /// The latency multiplier.
         factor: u32,
         /// The duration of the slowdown.
@@ -179,7 +180,7 @@ pub enum FaultSpec {
     /// be set below zero, all clocks of the run start that many seconds later.
     JumpClock {
         /// The node whose clock jumps.
-        node: TargetNode,
+        node: TargetNode as Targets,
         /// The signed size of the jump.
         by: Offset,
     },

@@ -26,7 +26,7 @@ use super::{
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
     presets,
     resolve::{Resolver, compile},
-    rules_file, server_faults,
+    rules_file, selection, server_faults,
     supported_requests::unsupported_request_errors,
     value_help,
     version::ModelVersion,
@@ -38,7 +38,7 @@ use crate::{
         sampler::{Distribution, Sampler},
         settings::Described,
         text::{
-            decode::{NamedValue, decode_named, decode_parsed},
+            decode::{NamedValue, decode_named},
             plural::plural,
             source::PathError,
         },
@@ -179,7 +179,7 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
 /// Deserializes all sections that the public schema has.
 pub(super) fn decode_scenario(text: &str, root: &SyntaxNode) -> Result<Scenario, Vec<Diagnostic>> {
     let whole_text = crate::base::text::source::Span { start: 0, end: text.len() };
-    decode_parsed(text, &public_sections(text, root), whole_text)
+    selection::decode_scenario(text, &public_sections(text, root), whole_text)
 }
 
 /// Loads generated text, taking the requests and the script from `draft`.
@@ -192,8 +192,8 @@ pub(super) fn load_with_draft(
     let root = &SyntaxTree::parse(text).ok()?.root;
     let mut loader = Loader { registry, text, root, draft: Some(draft), errors: Vec::new() };
     let empty_span = crate::base::text::source::Span { start: 0, end: 0 };
-    let scenario =
-        loader.collect_errors(decode_parsed(text, &public_sections(text, root), empty_span));
+    let scenario = selection::decode_scenario(text, &public_sections(text, root), empty_span);
+    let scenario = loader.collect_errors(scenario);
     let mut plan = loader.plan(name, scenario).filter(|_| loader.errors.is_empty())?;
     accounting::after_loading(registry, &mut plan, root);
     Some(plan)
@@ -233,7 +233,12 @@ impl Loader<'_> {
         let catalog = catalog?;
         self.check_requests(&catalog, workload.as_deref());
         self.check_servers(&catalog, workload.as_deref());
-        self.errors.extend(server_faults::refused(self.text, self.root, &catalog));
+        self.errors.extend(server_faults::refused(
+            self.text,
+            self.root,
+            &scenario.faults,
+            &catalog,
+        ));
         let clients = workload.as_ref().map_or(0, |workload| workload.clients());
         self.check_endpoint_count(catalog.nodes.len(), clients)?;
         let target_names = workload.as_ref().map_or_else(Vec::new, |workload| workload.named());
@@ -244,7 +249,7 @@ impl Loader<'_> {
         let crash_model = self.crash_model(&scenario, &catalog, &mut warnings);
         let links = resolved.links.into_iter();
         let mut setup = RunSetup {
-            links: links.map(|(endpoints, change)| (endpoints, change(&link))).collect(),
+            links: links.map(|(endpoints, change)| (endpoints, change.apply(&link))).collect(),
             by_label: resolved.by_label,
             link,
             client_link,

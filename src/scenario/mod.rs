@@ -54,6 +54,7 @@ mod invariants;
 
 pub mod run;
 pub(crate) mod schema_files;
+pub(crate) mod selection;
 mod server_faults;
 
 pub(crate) mod crash_images;

@@ -12,7 +12,12 @@
 
 pub use super::faults::FaultSpec;
 
-use super::{chaos, crash_images, file_system, guard, script::ScriptText, version};
+use super::{
+    chaos, crash_images, file_system, guard,
+    script::ScriptText,
+    selection::{NodeGroup, Occurrences},
+    version,
+};
 use crate::engine::storage::file_system::FileSystem;
 use crate::{
     base::{
@@ -108,7 +113,8 @@ crate::settings! {
 }
 
 impl Scenario {
-    /// Decodes a file without resolving its names. Returns `None` if it has an error.
+    /// Decodes a file without resolving its names. Returns `None` if it has an error. A field that
+    /// selects several nodes or occurrences gets a stand-in: see `selection`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         super::load::decode_scenario(text, &SyntaxTree::parse(text).ok()?.root).ok()
     }
@@ -209,7 +215,8 @@ crate::settings! {
         pub order: Order,
         /// Links between clients and nodes; by default like the other links, but without loss.
         pub client: Option<ClientLinks>,
-        /// Overrides for individual links.
+        /// Overrides for links between nodes. Where entries overlap, their settings combine: those of an
+        /// entry for a single link take precedence, and otherwise those of the later entry.
         pub links: Vec<LinkOverride>,
         /// Latency overrides for individual message types, on all links.
         pub labels: Vec<LabelOverride>,
@@ -258,15 +265,15 @@ crate::settings! {
         pub loss: Probability,
     }
 
-    /// Settings that override the defaults for one directed link.
+    /// Settings that override the defaults for directed links.
     #[derive(Clone, Debug, Deserialize)]
     #[serde(deny_unknown_fields)]
     #[serde(rename = "OneLink")]
     pub struct LinkOverride {
-        /// The sender.
-        pub from: String,
-        /// The receiver.
-        pub to: String,
+        /// The senders; all nodes if omitted.
+        pub from: String as NodeGroup,
+        /// The receivers; all nodes if omitted.
+        pub to: String as NodeGroup,
         /// The latency of this link; the network's by default.
         #[serde(default)]
         pub latency: Option<Distribution>,
@@ -334,7 +341,7 @@ crate::settings! {
     #[serde(deny_unknown_fields)]
     pub struct Service {
         /// The nodes that these settings apply to.
-        pub nodes: Group,
+        pub nodes: Group as NodeGroup,
         /// How long a node takes to handle one event.
         pub time: Distribution,
         /// The maximum number of queued messages and requests; further ones are dropped.
@@ -422,12 +429,12 @@ pub enum TriggerSpec {
         /// Matches only messages of this type.
         #[serde(default)]
         label: Option<String>,
-        /// Matches only messages from this node.
+        /// Matches only messages from these nodes.
         #[serde(default)]
-        from: Option<String>,
-        /// Matches only messages to this node.
+        from: Option<String> as Option<NodeGroup>,
+        /// Matches only messages to these nodes.
         #[serde(default)]
-        to: Option<String>,
+        to: Option<String> as Option<NodeGroup>,
     },
     /// when: EachForce(chance: "1%"): at each sync of a log or a file, of any node or of `nodes`, with
     /// this probability. For disk faults, and for a `Crash`, which interrupts the sync.
@@ -437,7 +444,7 @@ pub enum TriggerSpec {
         chance: Probability,
         /// Only at these nodes.
         #[serde(default)]
-        nodes: Option<Group>,
+        nodes: Option<Group> as Option<NodeGroup>,
     },
     /// when: EachEffect(chance: "1%"): at each effect (such as a send or a log write) of each event
     /// handler, with this probability. For crashes.
@@ -447,7 +454,7 @@ pub enum TriggerSpec {
         chance: Probability,
         /// Only at these nodes.
         #[serde(default)]
-        nodes: Option<Group>,
+        nodes: Option<Group> as Option<NodeGroup>,
     },
     /// when: Before(event: Step("ForceDecision"), nth: 1): just before the nth matching event. An
     /// event is a Step, Send, Deliver, Force or Timer with a name, a Boot, or a Request; `node`,
@@ -456,15 +463,16 @@ pub enum TriggerSpec {
     Before {
         /// The kind of event to match.
         event: Event,
-        /// The occurrence to match, counted from 1 over the run.
+        /// The occurrences to match, counted from 1 over the run: `3`, `First(3)` or `[1, 3]`.
         #[serde(default = "first", skip_serializing_if = "is_first")]
-        nth: u32,
-        /// Only at this node (the sender of a send, the receiver of an arrival).
+        nth: u32 as Occurrences,
+        /// Only at this node (the sender of a send, the receiver of an arrival). Each of several nodes
+        /// counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String>,
-        /// Only messages to or from this peer.
+        node: Option<String> as Option<NodeGroup>,
+        /// Only messages to or from this peer. Each of several peers counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        peer: Option<String>,
+        peer: Option<String> as Option<NodeGroup>,
         /// Only events with this topic, such as a transaction number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<u32>,
@@ -474,15 +482,16 @@ pub enum TriggerSpec {
     After {
         /// The kind of event to match.
         event: Event,
-        /// The occurrence to match, counted from 1 over the run.
+        /// The occurrences to match, counted from 1 over the run: `3`, `First(3)` or `[1, 3]`.
         #[serde(default = "first", skip_serializing_if = "is_first")]
-        nth: u32,
-        /// Only at this node (the sender of a send, the receiver of an arrival).
+        nth: u32 as Occurrences,
+        /// Only at this node (the sender of a send, the receiver of an arrival). Each of several nodes
+        /// counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String>,
-        /// Only messages to or from this peer.
+        node: Option<String> as Option<NodeGroup>,
+        /// Only messages to or from this peer. Each of several peers counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        peer: Option<String>,
+        peer: Option<String> as Option<NodeGroup>,
         /// Only events with this topic, such as a transaction number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<u32>,
@@ -495,15 +504,16 @@ pub enum TriggerSpec {
         /// The number of effects (such as sends and log writes) before the crash; a handler with
         /// fewer crashes at its end.
         effects: u32,
-        /// The occurrence to match, counted from 1 over the run.
+        /// The occurrences to match, counted from 1 over the run: `3`, `First(3)` or `[1, 3]`.
         #[serde(default = "first", skip_serializing_if = "is_first")]
-        nth: u32,
-        /// Only at this node (the sender of a send, the receiver of an arrival).
+        nth: u32 as Occurrences,
+        /// Only at this node (the sender of a send, the receiver of an arrival). Each of several nodes
+        /// counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String>,
-        /// Only messages to or from this peer.
+        node: Option<String> as Option<NodeGroup>,
+        /// Only messages to or from this peer. Each of several peers counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        peer: Option<String>,
+        peer: Option<String> as Option<NodeGroup>,
         /// Only events with this topic, such as a transaction number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<u32>,

@@ -10,7 +10,10 @@
 //! errors. A name's position is found by searching its rule for the string, which is exact unless
 //! the rule uses one name twice with different meanings.
 
-use super::model::{self, DurationSpec, Event, Fault, Group, TargetNode, TriggerSpec};
+use super::{
+    model::{self, DurationSpec, Event, Fault, Group, TargetNode, TriggerSpec},
+    selection::EXPANSION_MAX,
+};
 use crate::{
     base::{
         labels::Labels,
@@ -37,8 +40,16 @@ pub(super) struct Resolver<'a> {
 impl Resolver<'_> {
     /// Resolves the names in all fault rules. `nodes` are their syntax nodes.
     pub(super) fn rules(&mut self, faults: &[Fault], nodes: &[SyntaxNode]) -> Vec<FaultRule> {
-        let rules: Vec<FaultRule> =
-            faults.iter().zip(nodes).map(|(fault, node)| self.rule(fault, node)).collect();
+        let mut rules = Vec::new();
+        let mut room = EXPANSION_MAX;
+        for (fault, node) in faults.iter().zip(nodes) {
+            let rule = self.rule(fault, node);
+            let parts = self.expand(rule, node, room);
+            if 1 < parts.len() {
+                room -= parts.len();
+            }
+            rules.extend(parts);
+        }
         let mut known = Table::new();
         for (index, fault) in faults.iter().enumerate() {
             let first = *known.or_insert_with(fault.id.as_str(), || index);
@@ -245,6 +256,9 @@ impl Resolver<'_> {
                     .suggest(name, "nodes", names);
             self.errors.push(match self.catalog.nodes_of(name) {
                 Some(nodes) => diagnostic.help(self.role_help(name, &nodes)),
+                None if matches!(name, "All" | "Any") => {
+                    diagnostic.help(format!("write it without quotes: {name}"))
+                }
                 None => diagnostic,
             });
         }
@@ -255,8 +269,8 @@ impl Resolver<'_> {
     fn role_help(&self, role: &str, nodes: &[NodeId]) -> String {
         let names: Vec<&str> = nodes.iter().map(|&node| self.catalog.node(node)).collect();
         format!(
-            "`{role}` is a role; its nodes are {}. A fault takes `AnyOf(\"{role}\")` for one of \
-             them, and `Role(\"{role}\")` for a group of all",
+            "`{role}` is a role; its nodes are {}. Write `Role(\"{role}\")` for all of them. A \
+             fault's `node` also takes `AnyOf`, for a random one",
             names.join(", ")
         )
     }

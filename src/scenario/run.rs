@@ -187,6 +187,18 @@ pub struct RuleReport {
 }
 
 impl RuleReport {
+    /// Returns one report for each rule as it is written, with the counts of its parts added up.
+    pub(crate) fn merge_parts(rules: &[Self]) -> Vec<Self> {
+        let mut merged: Vec<Self> = Vec::new();
+        for rule in rules {
+            match merged.last_mut() {
+                Some(last) if last.id == rule.id => last.counts.add(rule.counts),
+                _ => merged.push(rule.clone()),
+            }
+        }
+        merged
+    }
+
     /// Returns the fault's class, or `None` if a program has made up the label.
     pub(crate) fn fault_class(&self) -> Option<FaultClass> {
         FaultClass::from_label(self.class)

@@ -2,14 +2,23 @@
 //!
 //! A crash of the database's node ends its sessions, and keeps what has committed.
 
-use super::{chaos, faults::FaultSpec, model::TargetNode};
-use crate::{base::text::decode::decode_parsed, engine::faults::CrashMode, scenario::prelude::*};
+use super::{
+    chaos,
+    faults::FaultSpec,
+    model::{Fault, TargetNode},
+};
+use crate::{engine::faults::CrashMode, scenario::prelude::*};
 
 /// The settings of `chaos` that draw such faults.
 const CHAOS_SETTINGS: [&str; 3] = ["disk_stall", "failed_sync", "wipe"];
 
 /// Returns an error for each such fault. `root` is the scenario's syntax.
-pub(super) fn refused(text: &str, root: &SyntaxNode, catalog: &Catalog) -> Vec<Diagnostic> {
+pub(super) fn refused(
+    text: &str,
+    root: &SyntaxNode,
+    faults: &[Fault],
+    catalog: &Catalog,
+) -> Vec<Diagnostic> {
     if catalog.server().is_none() {
         return Vec::new();
     }
@@ -22,15 +31,11 @@ pub(super) fn refused(text: &str, root: &SyntaxNode, catalog: &Catalog) -> Vec<D
         .label("a disk fault")
         .help("remove it, aim it at another node by name, or use the built-in database")
     };
-    let mut nodes: Vec<&SyntaxNode> =
-        ["faults", "script"].iter().filter_map(|it| root.field(text, it)).collect();
+    let rules = root.field(text, "faults").map_or(&[][..], SyntaxNode::items);
     let mut errors = Vec::new();
-    while let Some(node) = nodes.pop() {
-        nodes.extend(node.children());
-        let fault =
-            node.field(text, "node").and_then(|_| decode_parsed(text, node, node.span).ok());
-        let Some(fault) = &fault else { continue };
-        let (name, target) = match fault {
+    for (fault, rule) in faults.iter().zip(rules) {
+        let node = rule.field(text, "do").unwrap_or(rule);
+        let (name, target) = match &fault.r#do {
             FaultSpec::StallDisk { node, .. } => ("StallDisk", node),
             FaultSpec::BadDisk { node, .. } => ("BadDisk", node),
             FaultSpec::FailForce { node, .. } => ("FailForce", node),

@@ -267,9 +267,9 @@ impl<'p> Worker<'p> {
 
     /// Counts the faults of the latest run, also if a panic has ended it.
     fn record_faults(&self, stats: &mut SweepStats) {
-        let rules = self.plan.setup.rules.iter().zip(self.primary.simulation().rules());
-        for (rule, counts) in rules {
-            stats.record_rule(&rule.id, counts);
+        let counts = self.primary.simulation().rules();
+        for rule in WrittenRule::all(&self.plan.setup.rules) {
+            stats.record_rule(&rule.first().id, rule.total(&counts));
         }
     }
 

@@ -83,7 +83,7 @@ impl CoverageFloor {
         let floor = |name| Self { of: Some(name), least: SeedThreshold::Seeds(1) };
         let mut floors: Vec<Self> = names.map(floor).collect();
         if plan.expect.violations().is_empty() {
-            let rules = plan.setup.written_rules().iter();
+            let rules = WrittenRule::all(plan.setup.written_rules()).map(|rule| rule.first());
             floors.extend(rules.filter_map(|rule| Self::of_fault(plan, rule)));
             floors.extend(super::exemptions::floors(plan));
         }
@@ -94,7 +94,8 @@ impl CoverageFloor {
     /// the trigger of any other fault.
     fn of_guard(plan: &Plan, property: &str) -> Vec<Self> {
         let mut floors = vec![super::exemptions::guard_floor(property)];
-        let rules = plan.setup.written_rules().iter().filter(|rule| rule.when.is_random());
+        let rules = WrittenRule::all(plan.setup.written_rules()).map(|rule| rule.first());
+        let rules = rules.filter(|rule| rule.when.is_random());
         floors.extend(rules.filter_map(|rule| Self::of_fault(plan, rule)));
         floors
     }

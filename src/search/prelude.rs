@@ -13,7 +13,10 @@ pub(super) use crate::{
     },
     checkers::Verdict,
     engine::{
-        faults::script::{RandomDecision, TrafficKind},
+        faults::{
+            WrittenRule,
+            script::{RandomDecision, TrafficKind},
+        },
         observe::trace::{Recording, TraceEntry, TraceKind},
     },
     scenario::{

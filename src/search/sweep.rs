@@ -91,7 +91,7 @@ impl SweepHeader {
     /// Creates the header for a sweep of `plan`.
     pub fn new(plan: &Plan, scenario: String, seeds: Seeds, slice: Slice) -> Self {
         let properties = plan.checks.iter().flat_map(|check| check.properties);
-        let rules = plan.setup.rules.iter();
+        let rules = WrittenRule::all(&plan.setup.rules).map(|rule| rule.first());
         Self {
             scenario,
             title: plan.title.clone(),

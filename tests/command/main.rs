@@ -56,6 +56,7 @@ mod rules;
 mod schema_files;
 mod screens;
 mod scripted_raft;
+mod selections;
 mod signals;
 mod skipped_fields;
 mod spellings;

@@ -89,7 +89,6 @@ fn a_wrong_value_gets_one_error_whose_help_repairs_it() {
         (r#"Every("1s")"#, r#""1s""#, r#"Every("1s")"#),
         (r#"node: "r1""#, "node: r1", r#""r1""#),
         (r#"node: "r1""#, r#"node: "Any""#, "Any"),
-        (r#"["r1", "r2"]"#, r#""r1""#, r#"["r1"]"#),
         ("expect: Holds", r#"expect: "progress""#, r#"Violates("progress")"#),
     ] {
         let text = replaced(right, wrong);

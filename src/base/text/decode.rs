@@ -34,6 +34,8 @@ use super::super::settings::Defaults;
 use super::diagnostic::{Code, Diagnostic};
 use super::source::{Span, SyntaxNode, SyntaxTree};
 
+pub(crate) use recovery::Omissions;
+
 #[doc(hidden)]
 #[deprecated]
 pub use crate::base::compat::text_decode::*;
@@ -162,11 +164,36 @@ pub(crate) fn decode_parsed<T: DeserializeOwned>(
     root: &SyntaxNode,
     part: Span,
 ) -> Result<T, Vec<Diagnostic>> {
+    decode_omitting(text, root, part, &Omissions::default())
+}
+
+/// Like [`decode_parsed`], but the omitted parts get placeholders.
+pub(crate) fn decode_omitting<T: DeserializeOwned>(
+    text: &str,
+    root: &SyntaxNode,
+    part: Span,
+    omissions: &Omissions,
+) -> Result<T, Vec<Diagnostic>> {
     let mut value = None;
-    check(text, root, part, &mut |reader| {
+    check(text, root, part, omissions, &mut |reader| {
         value = Some(reader.read(PhantomData::<T>)?);
         Ok(())
     })?;
+    Ok(value.expect("a successful read stores the value"))
+}
+
+/// Deserializes the value of one field, whose name the errors state. It does not check the grammar.
+pub(crate) fn decode_field<T: DeserializeOwned>(
+    text: &str,
+    field: &str,
+    node: &SyntaxNode,
+) -> Result<T, Vec<Diagnostic>> {
+    let mut value = None;
+    let read = recovery::read_with_recovery(text, node, &Omissions::default(), &mut |reader| {
+        value = Some(reader.child(reader.node, field, field).read(PhantomData::<T>)?);
+        Ok(())
+    });
+    read.map_err(|located| merge_diagnostics(text, node, located, None))?;
     Ok(value.expect("a successful read stores the value"))
 }
 
@@ -175,9 +202,11 @@ fn check(
     text: &str,
     root: &SyntaxNode,
     part: Span,
+    omissions: &Omissions,
     read: &mut recovery::ReadFn<'_>,
 ) -> Result<(), Vec<Diagnostic>> {
-    match (recovery::read_with_recovery(text, root, read), ron_syntax_error(text, root, part)) {
+    let result = recovery::read_with_recovery(text, root, omissions, read);
+    match (result, ron_syntax_error(text, root, part)) {
         (Ok(()), None) => Ok(()),
         (Ok(()), diagnostic) => Err(merge_diagnostics(text, root, Vec::new(), diagnostic)),
         (Err(located), diagnostic) => Err(merge_diagnostics(text, root, located, diagnostic)),

@@ -3,7 +3,7 @@
 //! ```text
 //!   w: 3             Exactly(3)          node: "r1"     Node("r1")          count: 3    (3, 3)
 //!   latency: "5ms"   Fixed("5ms")        ["r1", "r2"]   Nodes(["r1", "r2"])
-//!   Partition(…)     Cut(…)
+//!   Partition(…)     Cut(…)              nth: [1, 3]    Each([1, 3])
 //! ```
 //!
 //! The decoder reads both forms as the same value, so they give the same run. A short form depends
@@ -30,7 +30,7 @@ pub(crate) fn implied_variant(
         Some(content) if variants.contains(&content) => &[],
         Some(_) => &["Fixed", "Node"],
         None if is_whole_number(text, node) => &["Exactly"],
-        None if matches!(node.kind, SyntaxKind::List(_)) => &["Nodes"],
+        None if matches!(node.kind, SyntaxKind::List(_)) => &["Nodes", "Each"],
         None => &[],
     };
     let mut known = candidates.iter().copied().filter(|name| variants.contains(name));

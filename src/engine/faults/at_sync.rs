@@ -44,11 +44,14 @@ impl Core {
     /// the syncing node has crashed; the rule may name another, or exceed the budget.
     #[cold]
     pub(crate) fn crash_in_sync(&mut self, node: NodeId, (rule, key): (u16, u64)) -> bool {
-        self.faults.set_injection_key(rule, key);
-        let flow = self.inject(rule, Some(node), &mut MessageFaults::default());
-        if flow == HandlerFlow::Crash {
-            self.crash_in_handler(node);
+        let mut has_crashed = false;
+        for part in self.faults.volley(rule) {
+            self.faults.set_injection_key(part, key);
+            if self.inject(part, Some(node), &mut MessageFaults::default()) == HandlerFlow::Crash {
+                self.crash_in_handler(node);
+                has_crashed = true;
+            }
         }
-        flow == HandlerFlow::Crash
+        has_crashed
     }
 }

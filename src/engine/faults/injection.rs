@@ -145,9 +145,12 @@ impl Core {
         self.random.key(Purpose::Faults, [id_hash, name_hash(param), injection_key, 0]).word(0, 0)
     }
 
-    /// Decides at random whether a fault rule fires at the event identified by `key`.
+    /// Decides at random whether a fault rule fires at the event identified by `key`. The first rule
+    /// of a volley draws for all.
     pub(super) fn draw_firing(&mut self, rule: u16, chance: Probability, key: DrawKey) -> bool {
-        let random = self.random.draw(key);
+        let first = self.faults.volley(rule).start;
+        let random =
+            if rule == first { self.random.draw(key) } else { self.faults.injection_key(first) };
         self.faults.set_injection_key(rule, random);
         chance.happens(random)
     }

@@ -137,7 +137,32 @@ impl Core {
     ) -> bool {
         let FaultBudget::Enforce(tolerance) = self.setup.budget else { return false };
         let FaultTolerance { unavailable_max, amnesia_max } = tolerance;
-        let (affected, wipes) = match action {
+        if let Some(is_refused) = self.faults.is_volley_refused(rule) {
+            return is_refused;
+        }
+        let Some((mut affected, mut wipes)) = self.damage(rule, action, actor) else {
+            return false;
+        };
+        for other in self.faults.volley(rule).filter(|other| *other != rule) {
+            let action = &self.setup.rules[usize::from(other)].what;
+            let (nodes, more_wipes) = self.damage(other, action, actor).unwrap_or_default();
+            affected = affected.union(nodes);
+            wipes += more_wipes;
+        }
+        let broken = self.unavailable_nodes().union(affected).len();
+        broken > u32::from(unavailable_max)
+            || self.faults.disk_wipes() + wipes > amnesia_max && wipes > 0
+    }
+
+    /// Returns the nodes that a fault makes unavailable and the number of disks that it wipes, or
+    /// `None` if the budget does not limit it.
+    fn damage(
+        &self,
+        rule: u16,
+        action: &FaultAction,
+        actor: Option<NodeId>,
+    ) -> Option<(NodeSet, u16)> {
+        Some(match action {
             FaultAction::Crash { node, disk, .. } => (
                 NodeSet::of(self.draw_target(rule, node, actor)),
                 u16::from(*disk == CrashMode::Wipe),
@@ -153,11 +178,8 @@ impl Core {
             | FaultAction::JumpClock { .. }
             | FaultAction::Lose
             | FaultAction::Delay(_)
-            | FaultAction::Duplicate(_) => return false,
-        };
-        let broken = self.unavailable_nodes().union(affected).len();
-        broken > u32::from(unavailable_max)
-            || self.faults.disk_wipes() + wipes > amnesia_max && wipes > 0
+            | FaultAction::Duplicate(_) => return None,
+        })
     }
 
     /// Returns the nodes that are down, about to crash, paused, or in a minority partition.

@@ -8,9 +8,12 @@
 //! Rules are identified by their index in the setup. Invariants: a rule fires or is refused at most
 //! once per opportunity, and no rule is enabled after healing.
 
-use super::{FaultRule, RuleCounts};
+use super::{
+    FaultRule, RuleCounts,
+    parts::{Volley, volleys},
+};
 use crate::{base::draws::name_hash, engine::prelude::*};
-use std::fmt::Debug;
+use std::{fmt::Debug, ops::Range};
 
 /// The per-run state of a fault rule.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +40,7 @@ struct RuleState {
 pub(crate) struct FaultState {
     trigger_mask: TriggerMask,
     rules: Vec<RuleState>,
+    volleys: Vec<Volley>,
     /// The `EachEffect` and `EachForce` fault rules that are enabled.
     each_effect_rules: Vec<u16>,
     each_force_rules: Vec<u16>,
@@ -67,6 +71,7 @@ impl FaultState {
         Self {
             trigger_mask: TriggerMask::from_rules(rules),
             rules: rules.iter().map(state).collect(),
+            volleys: volleys(rules),
             each_effect_rules: Vec::new(),
             each_force_rules: Vec::new(),
             triggered_rules: (0..).zip(rules).filter(is_triggered).map(|(rule, _)| rule).collect(),
@@ -179,8 +184,23 @@ impl FaultState {
     /// Seeds the current injection's random draws with the number of earlier injection attempts.
     /// Used for fault rules that are not evaluated per event.
     pub(super) fn key_injection_by_ordinal(&mut self, rule: u16) {
+        let earlier_volleys = self.volleys[usize::from(rule)].ordinal;
         let state = self.rule_mut(rule);
-        state.injection_key = state.counts.fired + state.counts.refused;
+        state.injection_key = earlier_volleys + state.counts.fired + state.counts.refused;
+    }
+
+    /// Returns the rules that strike together with this one, including itself.
+    pub(super) fn volley(&self, rule: u16) -> Range<u16> {
+        self.volleys[usize::from(rule)].rules.clone()
+    }
+
+    /// Returns whether the budget has refused the current injection, if another rule of the volley has
+    /// already had its turn.
+    pub(super) fn is_volley_refused(&self, rule: u16) -> Option<bool> {
+        let own = self.rule(rule).counts;
+        let mut others = self.volley(rule).map(|other| self.rule(other).counts);
+        let ahead = others.find(|other| own.fired + own.refused < other.fired + other.refused)?;
+        Some(own.refused < ahead.refused)
     }
 
     pub(super) fn force_event(&self, rule: u16) -> EventId {

@@ -16,13 +16,14 @@ use crate::{
     },
     causality::spans::{InDoubt, KeyLock, TimeSpan},
     checkers::CheckResult,
-    engine::faults::FaultClass,
+    engine::faults::{FaultClass, WrittenRule},
     engine::{
         events::operations::OpOutcome,
         faults::script::{InjectionPoint, RandomDecision},
         network::Endpoint,
     },
     report::{event_format::OperationFormatter, prelude::*},
+    scenario::run::RuleReport,
 };
 use serde::Serialize;
 
@@ -218,7 +219,7 @@ struct RuleRow {
 fn rules(run: &Run, plan: &Plan) -> Vec<RuleRow> {
     let tree = SyntaxTree::parse(&plan.text).ok();
     let faults = tree.as_ref().and_then(|tree| tree.find(&plan.text, "faults").ok());
-    let row = |(index, rule): (usize, &crate::scenario::run::RuleReport)| {
+    let row = |(written, rule): (WrittenRule<'_>, RuleReport)| {
         let named = |node: &&SyntaxNode| {
             let id = node.field(&plan.text, "id").and_then(|id| id.string(&plan.text));
             id == Some(rule.id.as_str())
@@ -230,10 +231,10 @@ fn rules(run: &Run, plan: &Plan) -> Vec<RuleRow> {
             lines: definition.map(|node| line_range(&plan.text, node)),
             fired: rule.counts.fired,
             effects: rule.counts.effects,
-            events: events_caused_by(run, index as u16),
+            events: written.indexes.flat_map(|part| events_caused_by(run, part as u16)).collect(),
         }
     };
-    run.rules.iter().enumerate().map(row).collect()
+    WrittenRule::all(&plan.setup.rules).zip(RuleReport::merge_parts(&run.rules)).map(row).collect()
 }
 
 fn line_range(text: &str, node: &SyntaxNode) -> (usize, usize) {

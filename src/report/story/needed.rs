@@ -22,6 +22,7 @@ use crate::{
     engine::faults::FaultClass,
     engine::faults::script::RandomDecision,
     report::{prelude::*, screen::format_fault},
+    scenario::run::RuleReport,
 };
 
 /// The number of further faults of one kind, or of further requests, that each get a step.
@@ -114,11 +115,13 @@ const fn plural_name(kind: &FaultKind) -> &'static str {
 fn delay_rules(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Candidate> {
     let has_long_delay = wording.faults.all.iter().any(|it| matches!(it.kind, FaultKind::Delay(_)));
     let mut steps = Vec::new();
-    for (index, rule) in wording.run.rules.iter().enumerate() {
+    let rules = &wording.run.rules;
+    let unneeded: Vec<&String> = unneeded.iter().map(|index| &rules[*index].id).collect();
+    for rule in &RuleReport::merge_parts(rules) {
         let class = rule.fault_class();
         let is_untold = class == Some(FaultClass::SlowLink)
             || class == Some(FaultClass::Delay) && !has_long_delay;
-        if is_untold && 0 < rule.counts.effects && !unneeded.contains(&index) {
+        if is_untold && 0 < rule.counts.effects && !unneeded.contains(&&rule.id) {
             let text = format!("during the run, the fault {}", format_fault(rule));
             let step = Step::new(None, &text, Shape::Band.mark(Time::ZERO, &text));
             steps.push(Candidate::new(None, step.of_kind(StepKind::Fault)));

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   the rule never fired ──────────────────────────────────────▶ error[SB0501]
-//!   the rule fired, and changed nothing ─────────────────────┐
+//!   the rule fired at only some of its occurrences or nodes ─┐
+//!   the rule fired, and changed nothing ─────────────────────┤
 //!   the rule fired, and all clients waited from then on ─────┴─▶ warning[SB0501] at the fault
 //! ```
 //!
@@ -12,7 +13,10 @@
 
 use crate::{
     base::table::Table,
-    engine::{events::operations::OpOutcome, faults::FaultCondition},
+    engine::{
+        events::operations::OpOutcome,
+        faults::{FaultCondition, WrittenRule},
+    },
     scenario::{plan::Plan, prelude::*, run::RuleReport},
 };
 
@@ -33,11 +37,11 @@ pub(crate) fn never_fired(plan: &Plan, rules: &[RuleReport]) -> Vec<String> {
         }
         (_, None) => "its trigger did not occur".to_owned(),
     };
-    let unfired =
-        rules.iter().zip(written).filter(|(rule, _)| !rule.random && rule.counts.fired == 0);
+    let rules = RuleReport::merge_parts(rules).into_iter().zip(WrittenRule::all(written));
+    let unfired = rules.filter(|(rule, _)| !rule.random && rule.counts.fired == 0);
     unfired
         .map(|(rule, written)| {
-            format!("the rule `{}` never fired: {}", rule.id, why(&written.when))
+            format!("the rule `{}` never fired: {}", rule.id, why(&written.first().when))
         })
         .collect()
 }
@@ -55,11 +59,15 @@ pub(super) fn untested(
     let Ok(tree) = SyntaxTree::parse(&plan.text) else { return Vec::new() };
     let mut warnings = Vec::new();
     let mut last_during_workload = None;
-    for (index, (rule, written)) in rules.iter().zip(&plan.setup.rules).enumerate() {
+    let parts = rules;
+    let rules = RuleReport::merge_parts(parts);
+    for (rule, written) in rules.iter().zip(WrittenRule::all(&plan.setup.rules)) {
+        let index = written.position;
         let Ok(node) = tree.find(&plan.text, &format!("faults[{index}].do")) else { continue };
         if rule.random || rule.counts.fired == 0 {
             continue;
         }
+        warnings.extend(unfired_parts(plan, &tree, &written, &parts[written.indexes.clone()]));
         if rule.counts.effects == 0 {
             if plan.warnings.iter().all(|earlier| earlier.span != node.span) {
                 warnings.push(no_effect(&rule.id, node.span));
@@ -67,7 +75,7 @@ pub(super) fn untested(
             continue;
         }
         // The time of a triggered fault is not kept, so a scheduled one takes precedence.
-        let at = if let FaultCondition::At(at) = written.when { Some(at) } else { None };
+        let at = if let FaultCondition::At(at) = written.first().when { Some(at) } else { None };
         if at.is_none_or(|at| at < plan.setup.until) {
             last_during_workload = last_during_workload.max(Some((at, index, node.span)));
         }
@@ -78,6 +86,33 @@ pub(super) fn untested(
         warnings.push(no_request(plan, &rules[index].id, at, since, span));
     }
     warnings
+}
+
+/// Returns a warning if a rule fired at some of its occurrences or nodes, but not at all of them.
+fn unfired_parts(
+    plan: &Plan,
+    tree: &SyntaxTree,
+    rule: &WrittenRule<'_>,
+    reports: &[RuleReport],
+) -> Option<Diagnostic> {
+    use FaultCondition::{After, Before, Inside};
+    let unfired = reports.iter().position(|report| report.counts.fired == 0)?;
+    let (Before(filter, nth) | After(filter, nth) | Inside(filter, nth, _)) =
+        &rule.parts[unfired].when
+    else {
+        return None;
+    };
+    let mut event = format!("occurrence {nth} of its event");
+    for (word, nodes) in [("at", &filter.nodes), ("with", &filter.peers)] {
+        if let [node] = nodes[..] {
+            event = format!("{event} {word} {}", plan.catalog.node(node));
+        }
+    }
+    let message =
+        format!("the fault `{}` was injected only in part: there was no {event}", rule.first().id);
+    let when = tree.find(&plan.text, &format!("faults[{}].when", rule.position)).ok()?;
+    let help = "select fewer occurrences or nodes, or give the workload more requests";
+    Some(Diagnostic::warning(Code::NeverFired, when.span, message).label("partly fired").help(help))
 }
 
 /// Returns the start of the last operation if, from then until the workload's end, every client

@@ -15,7 +15,7 @@ use crate::{
         architecture::{Architecture, ComponentKind},
         coverage::risks::{RiskKind, Sign},
     },
-    engine::faults::{FaultAction, FaultTarget},
+    engine::faults::{FaultAction, FaultTarget, WrittenRule},
     scenario::prelude::*,
 };
 
@@ -94,11 +94,13 @@ impl Survey<'_> {
             triggers(role).next().is_none() || triggers(role).any(|it| it == TriggerKind::Event)
         };
 
-        for (index, rule) in (0..).zip(&plan.setup.rules) {
+        let positions = WrittenRule::all(&plan.setup.rules)
+            .flat_map(|rule| std::iter::repeat_n(rule.position, rule.parts.len()));
+        for ((index, rule), position) in (0..).zip(&plan.setup.rules).zip(positions) {
             let Some(outage) = tally.activity.outage(index) else { continue };
             let written = tree
                 .as_ref()
-                .and_then(|tree| tree.find(&plan.text, &format!("faults[{index}]")).ok());
+                .and_then(|tree| tree.find(&plan.text, &format!("faults[{position}]")).ok());
             let offset = written.map_or(0, |node| node.span.start);
             for side in sides(&rule.what, catalog.nodes.len()) {
                 let role_of = |node: &NodeId| {

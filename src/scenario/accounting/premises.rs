@@ -156,6 +156,7 @@ impl Plan {
             results.iter().any(|it| it.property == property && it.verdict == Verdict::NotExercised)
         };
         // Each fault rule may have an exemption, and a scenario can have thousands of rules.
+        let rules = RuleReport::merge_parts(rules);
         let effective = rules.iter().filter(|rule| 0 < rule.counts.effects);
         let injections: BTreeMap<&str, u64> =
             effective.map(|rule| (rule.id.as_str(), rule.counts.fired)).collect_tree();

@@ -15,10 +15,15 @@ use super::{
     Change,
     CounterfactualKind::{Shorter, Without},
     CounterfactualOutcome, Experiment, Experimenter, FailingRun, Override, fault_path,
-    script::{describe_decision, describe_delivery, describe_fault, describe_message},
+    script::{
+        describe_decision, describe_delivery, describe_fault, describe_fault_of, describe_message,
+    },
 };
 use crate::{
-    base::{order::Order as _, quantity::Probability, sampler::Distribution},
+    base::{
+        order::Order as _, quantity::Probability, sampler::Distribution,
+        text::plural::join_with_and,
+    },
     engine::{
         faults::{CrashMode, script::DeliveryOutcome},
         network::latency::LatencyModel,
@@ -156,8 +161,9 @@ pub(super) fn unneeded_rules(
 
 /// Returns the override that removes a written fault rule, or all of a chaos rule's kind.
 fn rule_removal(plan: &Plan, rule: usize) -> Option<Override> {
-    if let Some(written) = plan.setup.written_rules().get(rule) {
-        return Some((fault_path(rule, &written.id), "None".to_owned()));
+    let mut written = WrittenRule::all(plan.setup.written_rules());
+    if let Some(written) = written.find(|written| written.indexes.contains(&rule)) {
+        return Some((fault_path(written.position, &written.first().id), "None".to_owned()));
     }
     let drawn = plan.setup.options().chaos.as_ref()?.kind_of(rule)?;
     let (_, setting, _) = chaos::KINDS.iter().find(|(kind, ..)| *kind == drawn)?;
@@ -166,11 +172,20 @@ fn rule_removal(plan: &Plan, rule: usize) -> Option<Override> {
 
 fn fault_removals(failing: &FailingRun<'_>, scenario: &Scenario) -> Vec<Removal> {
     let mut removals = Vec::new();
-    let rules = scenario.faults.iter().zip(&failing.captured.run.rules).enumerate();
-    for (index, (fault, _)) in rules.filter(|(_, (_, rule))| rule.counts.fired > 0) {
-        let path = fault_path(index, &fault.id);
-        let detail = fault_duration(fault, &path, scenario.run.r#for);
-        removals.push(removal(&describe_fault(fault), &path, "None", detail));
+    let Plan { setup, catalog, .. } = failing.plan;
+    let counts: Vec<_> = failing.captured.run.rules.iter().map(|rule| rule.counts).collect();
+    for (fault, rule) in scenario.faults.iter().zip(WrittenRule::all(&setup.rules)) {
+        if rule.total(&counts).fired == 0 {
+            continue;
+        }
+        let path = fault_path(rule.position, &fault.id);
+        let targets: Vec<&str> = rule.targets().into_iter().map(|it| catalog.node(it)).collect();
+        let description = match targets[..] {
+            [] => describe_fault(fault),
+            _ => describe_fault_of(fault, Some(&join_with_and(&targets))),
+        };
+        let detail = fault_duration(fault, &description, &path, scenario.run.r#for);
+        removals.push(removal(&description, &path, "None", detail));
         if let FaultSpec::Crash { disk: CrashMode::Wipe, .. } = fault.r#do {
             let owner = fault.target_name().map_or("the".to_owned(), |node| format!("{node}'s"));
             let description = format!("with {owner} disk kept (fault `{}`)", fault.id);
@@ -195,7 +210,12 @@ fn chaos_removals(failing: &FailingRun<'_>) -> Vec<Removal> {
     kinds.map(switch_off).collect()
 }
 
-fn fault_duration(fault: &Fault, path: &str, run_for: Duration) -> Option<Refinement> {
+fn fault_duration(
+    fault: &Fault,
+    description: &str,
+    path: &str,
+    run_for: Duration,
+) -> Option<Refinement> {
     let current = match *fault.r#do.clone().parts().duration? {
         DurationSpec::Between(_, max) => max,
         DurationSpec::Forever => run_for,
@@ -214,7 +234,7 @@ fn fault_duration(fault: &Fault, path: &str, run_for: Duration) -> Option<Refine
         | FaultSpec::Duplicate { .. }
         | FaultSpec::CutOneWay { .. } => "for",
     };
-    let subject = format!("{} lasting", describe_fault(fault));
+    let subject = format!("{description} lasting");
     Some(Refinement::Threshold { path: format!("{path}.do.{field}"), subject, current })
 }
 

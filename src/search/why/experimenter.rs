@@ -176,9 +176,9 @@ impl FailingRun<'_> {
         let property = self.target.property.as_str();
         let result = results.iter().find(|one| one.property == property);
         let verdict = result.map(|one| &one.verdict);
-        let unfired = plan.setup.written_rules().iter().zip(rules).enumerate();
-        let unfired =
-            unfired.filter(|(_, (rule, counts))| !rule.when.is_random() && counts.fired == 0);
+        let counts: Vec<RuleCounts> = rules.collect();
+        let unfired = WrittenRule::all(plan.setup.written_rules())
+            .filter(|rule| !rule.first().when.is_random() && rule.total(&counts).fired == 0);
         let unexercised = results.iter().filter(|one| one.verdict == Verdict::NotExercised);
         Observation {
             failures: results
@@ -195,7 +195,7 @@ impl FailingRun<'_> {
             unexercised: unexercised.map(|one| one.property).collect(),
             has_unknown: results.iter().any(|one| matches!(one.verdict, Verdict::Unknown(_))),
             is_vacuous: is_unexercised(results),
-            unfired: unfired.map(|(index, (rule, _))| (index, rule.id.clone())).collect(),
+            unfired: unfired.map(|rule| (rule.position, rule.first().id.clone())).collect(),
             ..Observation::default()
         }
     }

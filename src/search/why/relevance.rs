@@ -163,6 +163,8 @@ fn fault_roles(failing: &FailingRun<'_>, fault: &Fault) -> Vec<String> {
     }
     nodes.extend(fault.when.node().cloned());
     let nodes = nodes.iter().filter_map(|name| failing.plan.catalog.find_node(name));
+    let rules = WrittenRule::all(&failing.plan.setup.rules).filter(|it| it.first().id == fault.id);
+    let nodes = nodes.chain(rules.flat_map(|rule| rule.targets()));
     roles.extend(nodes.map(|node| role_of(failing, node)));
     roles
 }

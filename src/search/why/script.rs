@@ -329,7 +329,11 @@ impl CounterfactualRunner<'_> {
 }
 
 pub(super) fn describe_fault(fault: &Fault) -> String {
-    let of = fault.target_name().map_or_else(String::new, |node| format!(" of {node}"));
+    describe_fault_of(fault, fault.target_name().as_deref())
+}
+
+pub(super) fn describe_fault_of(fault: &Fault, nodes: Option<&str>) -> String {
+    let of = nodes.map_or_else(String::new, |nodes| format!(" of {nodes}"));
     format!("{} (fault `{}`)", fault.r#do.describe(&of), fault.id)
 }
 

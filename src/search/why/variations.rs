@@ -10,7 +10,8 @@
 //! A variation is a list of overrides and a seed, both derived from its index, so `run` can repeat
 //! it. The first few change one thing each, and refute most false fixes with a short command.
 //!
-//! Limits: no other kind of fault is added, and the workload stays the same.
+//! Limits: no other kind of fault is added, and the workload stays the same. A rule that selects
+//! several nodes or occurrences keeps them.
 
 use super::{Override, fault_path};
 use crate::{
@@ -18,6 +19,7 @@ use crate::{
     engine::sim::runner::Catalog,
     scenario::{
         model::{Group, Scenario},
+        selection::RuleSelection,
         write::line,
     },
     search::{prelude::*, scale::round_down},
@@ -46,15 +48,17 @@ impl Variation {
     }
 }
 
-/// Returns `count` variations for a changed scenario, whose nodes `changed` lists. `moments` are the
+/// Returns `count` variations for a changed scenario. `moments` are the
 /// times of the events to aim at: a change may narrow a race until no random time hits it.
 pub(super) fn variations(
-    scenario: &Scenario,
     original: &Catalog,
-    changed: &Catalog,
+    changed: &Plan,
     mut moments: Vec<u64>,
     count: u64,
 ) -> Vec<Variation> {
+    let scenario = &Scenario::parse(&changed.text).expect("a plan's text is a scenario");
+    let selections = &RuleSelection::of_rules(&changed.text);
+    let changed = &*changed.catalog;
     let first = scenario.faults.iter().filter_map(start_nanos).min();
     moments.retain(|moment| first.is_some_and(|first| first != *moment));
     moments.order_by_key(|moment| (moment.abs_diff(first.unwrap_or(0)), *moment));
@@ -63,7 +67,7 @@ pub(super) fn variations(
         let nth =
             (index / AIMED_EVERY).checked_sub(1).filter(|_| index.is_multiple_of(AIMED_EVERY));
         let aim = nth.and_then(|nth| moments.get(nth as usize).copied());
-        Variator { scenario, original, changed, index, aim }.variation()
+        Variator { scenario, selections, original, changed, index, aim }.variation()
     };
     (0..count).map(variation).collect()
 }
@@ -79,6 +83,7 @@ enum Timing {
 /// Builds the variation with one index.
 struct Variator<'a> {
     scenario: &'a Scenario,
+    selections: &'a [RuleSelection],
     original: &'a Catalog,
     changed: &'a Catalog,
     index: u64,
@@ -103,9 +108,11 @@ impl Variator<'_> {
             let path = fault_path(index, &fault.id);
             if new.when != fault.when {
                 sets.push((format!("{path}.when"), line(&new.when)));
+                sets.extend(self.selections[index].restore(&path, "when"));
             }
             if new.r#do != fault.r#do {
                 sets.push((format!("{path}.do"), line(&new.r#do)));
+                sets.extend(self.selections[index].restore(&path, "do"));
             }
             varied.push(new);
         }

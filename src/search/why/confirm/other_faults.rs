@@ -21,11 +21,7 @@ use super::{
     Confirmer, FixStatus, FixValidation,
     events::occurs,
 };
-use crate::{
-    engine::faults::script::ScriptFallback,
-    scenario::{chaos, model::Scenario},
-    search::prelude::*,
-};
+use crate::{engine::faults::script::ScriptFallback, scenario::chaos, search::prelude::*};
 use std::ops::ControlFlow;
 
 /// The number of runs with other faults that a fix must pass. Fewer would often miss even a
@@ -227,9 +223,8 @@ fn variations_for(
     plan: &Plan,
     moments: Vec<u64>,
 ) -> Vec<Variation> {
-    let scenario = Scenario::parse(&plan.text).expect("a plan's text is a scenario");
     let count = runs_wanted(experimenter, BUDGET_PER_VARIATION);
-    variations(&scenario, &experimenter.failing.plan.catalog, &plan.catalog, moments, count)
+    variations(&experimenter.failing.plan.catalog, plan, moments, count)
 }
 
 /// Whether the unchanged scenario fails in enough variations, and in a tenth of those that it runs.
