@@ -69,6 +69,11 @@ impl Section {
         }
     }
 
+    /// Returns whether this is one recipe of the page of recipes.
+    pub(super) fn is_recipe(&self) -> bool {
+        self.page == "recipes.md" && self.level == 3
+    }
+
     /// Returns the anchor that mdBook derives from the heading.
     fn anchor(&self) -> String {
         let kept = self.heading.chars().filter(|c| c.is_alphanumeric() || "-_ ".contains(*c));

@@ -11,6 +11,7 @@
 mod entries;
 mod patterns;
 mod phrase;
+mod recipes;
 mod synonyms;
 
 use super::names_match;
@@ -126,6 +127,7 @@ fn find<'a>(entries: &'a [Entry], query: &str) -> Vec<Match<'a>> {
         let parts: Vec<Phrase> = words(query).iter().map(|word| Phrase::new(word)).collect();
         matches.extend(entries.iter().filter_map(|entry| match_scattered(entry, &parts)));
     }
+    matches.extend(recipes::find(entries, query));
     matches.order_by_key(|one| Reverse(one.score));
     credit_protocols(entries, &mut matches);
     matches.order_by_key(|one| (Reverse(one.score), one.entry.kind));

@@ -15,6 +15,7 @@ mod gallery;
 mod lessons;
 #[path = "../common/parallel.rs"]
 mod parallel;
+mod recipes;
 #[path = "../common/repository.rs"]
 mod repository;
 mod scenarios;

@@ -19,6 +19,7 @@ use crate::{
 /// The kinds of entries, in the order that breaks ties between equal scores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
+    Recipe,
     Protocol,
     Preset,
     Check,
@@ -37,6 +38,7 @@ pub(super) enum Kind {
 impl Kind {
     pub(super) fn heading(self) -> &'static str {
         match self {
+            Self::Recipe => "Recipes",
             Self::Protocol => "Protocols",
             Self::Preset => "Presets",
             Self::Check => "Checks and properties",
@@ -161,6 +163,11 @@ fn section_entry(section: &book::Section) -> Entry {
     let paragraphs = section.paragraphs();
     let paragraphs: Vec<&str> = paragraphs.iter().map(String::as_str).collect();
     let command = format!("explain {}", section.address());
+    if section.is_recipe() {
+        let sentence = format!("{}.", section.heading);
+        let paragraphs = [&[sentence.as_str()], &paragraphs[..]].concat();
+        return Entry { command, ..Entry::new(Kind::Recipe, section.heading, &paragraphs) };
+    }
     Entry { command, ..Entry::new(Kind::Section, section.heading, &paragraphs) }
 }
 
