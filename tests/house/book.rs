@@ -9,7 +9,8 @@
 //!
 //! `SPLITBRAIN_BLESS=1` regenerates transcripts, figures and reference pages. A crate for
 //! transcripts was rejected: what is needed is a command, its output and its exit code, and the
-//! folder with the scenarios. Blocks of RON are loaded by `documents.rs`.
+//! folder with the scenarios. Blocks of RON are loaded by `documents.rs`, and `repeats.rs` removes
+//! what the sections of a reference page repeat.
 //!
 //! A transcript is `$ splitbrain …`, what is printed, and `? 1` where the exit code is not 0. A
 //! command may end in `| head -12`, `| tail -5` or `| grep ^word`, which are done here and not by a
@@ -20,6 +21,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::repeats;
 use splitbrain::scenario::catalogue;
 use std::{
     collections::BTreeSet,
@@ -451,11 +453,22 @@ fn commands_page() -> String {
     page
 }
 
+/// Removes from the explanation of `term` what its heading and the page's introduction say.
+fn under_heading(term: &str, explanation: &str) -> String {
+    let text = explanation.strip_prefix(&format!("{term}\n\n")).unwrap_or(explanation);
+    let text = text.replace(&format!(" (checked by {term})"), "");
+    let is_kept = |paragraph: &&str| !paragraph.starts_with("To check only some properties:");
+    text.split("\n\n").filter(is_kept).collect::<Vec<_>>().join("\n\n")
+}
+
 /// Generates a Markdown page with the output of `splitbrain explain` for each term.
 fn explain_page(title: &str, intro: &str, terms: &[String]) -> String {
     let mut page = format!("{GENERATED_HEADER}# {title}\n\n{intro}\n\n");
     for word in terms {
-        page += &format!("## {word}\n\n{}", code_block(&output_of(&["explain", word])));
+        let explanation = output_of(&["explain", word]);
+        if !repeats::is_on_page(&explanation, &page) {
+            page += &format!("## {word}\n\n{}", code_block(&under_heading(word, &explanation)));
+        }
     }
     page
 }
@@ -495,9 +508,12 @@ fn reference_pages_match_the_registries() {
         names
     };
     let protocols = "Each protocol's settings, and its required steps with the property that each \
-                     step protects.";
+                     step protects. A setting that is `as in` another place has the same meaning \
+                     and default; `splitbrain explain NAME` prints a protocol in full.";
     let checks_intro = "A scenario lists checks, and each check evaluates one or more properties. \
-                        Each entry defines a property and names the events that exercise it.";
+                        Each entry defines a property and names the events that exercise it. \
+                        `only` [selects some properties](../checkers.md#selecting-properties), as \
+                        in `AtomicCommit(only: [\"agreement\"])`.";
     let pages = [
         ("commands.md", commands_page()),
         ("protocols.md", protocols_by_group(protocols)),
@@ -514,7 +530,8 @@ fn reference_pages_match_the_registries() {
             "faults.md",
             explain_page(
                 "Faults",
-                "The fault actions, the triggers that inject them, and storage terms.",
+                "The fault actions, the triggers that inject them, and storage terms. Choices such \
+                 as `Wipe` and `Lies` are under their fault.",
                 &[explain_terms("faults"), explain_terms("words")].concat(),
             ),
         ),
@@ -553,6 +570,7 @@ fn reference_pages_match_the_registries() {
     ];
     let folder = book_source().join("reference");
     for (name, page) in &pages {
+        let page = &repeats::state_once(page);
         if is_blessing() {
             fs::create_dir_all(&folder).unwrap();
             fs::write(folder.join(name), page).unwrap();

@@ -14,6 +14,7 @@ mod documents;
 mod gallery;
 #[path = "../common/parallel.rs"]
 mod parallel;
+mod repeats;
 #[path = "../common/repository.rs"]
 mod repository;
 mod scenarios;
