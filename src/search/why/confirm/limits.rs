@@ -10,6 +10,10 @@
 //! load, and a window meets repeats at ten times its length, so a large value cannot hide a limit.
 //! The levels descend because a failing level ends after few runs. They also descend from a load
 //! without a verdict, at which the system may be too stuck to fail before the run ends.
+//!
+//! Later repeats are tried for a change that sets a duration, and for every change if the workload
+//! has `repeats`. A change that sets a duration must also pass the failing seed in a run that is
+//! longer by `FACTOR` times that duration.
 
 use super::{
     super::{

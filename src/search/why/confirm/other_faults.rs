@@ -247,7 +247,7 @@ fn fails_often(experimenter: &mut Experimenter<'_>, moved: &[Variation], events_
     failures == FAILURES_MIN && runs <= RUNS_PER_FAILURE_MAX * failures
 }
 
-/// Demotes the fixes that fail under chaos, if another fix passes more runs than any of them.
+/// Demotes each fix that fails under chaos, if another fix passes at least `RUNS_MIN` more runs.
 pub(in crate::search::why) fn prefer_robust_fixes(candidates: &mut [Experiment]) {
     let confirmations = candidates.iter_mut().filter_map(|it| it.confirmation.as_mut());
     let fixes: Vec<_> = confirmations.filter(|it| it.status == FixStatus::Fixes).collect();
