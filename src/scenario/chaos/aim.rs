@@ -202,7 +202,8 @@ fn claims(sites: &[Site], counters: &Counters, catalog: &Catalog, hints: &FaultH
     steps.iter().chain(sites.iter().filter(is_call)).cloned().collect()
 }
 
-/// Lets closed-loop clients without retries give up soon after the slowest fault-free operation.
+/// Lets closed-loop clients without retries give up soon after the slowest fault-free operation:
+/// after four times its latency, or 1/64 of the workload's duration if that is longer.
 fn shorten_patience(setup: &mut RunSetup, history: &[HistoryEntry], active_until: Time) {
     let draws = Draws::new(Seed(0));
     let is_closed_loop = |entry: &HistoryEntry| {

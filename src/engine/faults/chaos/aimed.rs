@@ -199,7 +199,8 @@ impl<'a> AimedDraw<'a> {
         timeouts.filter(|it| it.nodes.minus(nodes) != it.nodes).map(|it| it.length).collect()
     }
 
-    /// Draws lengths just beyond one of the timeouts that fit within `max`.
+    /// Draws lengths just beyond one of the timeouts that fit within `max`: by one to four margins,
+    /// which is about 1.1 to 1.5 times the timeout.
     fn beyond(
         &self,
         draws: NamedDraws<'_>,
