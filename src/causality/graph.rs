@@ -7,6 +7,16 @@
 //!
 //! The kind of an edge decides its length. An edge that shows something going wrong is short, so the
 //! nearest steps are those that explain the violation.
+//!
+//! | edge | leads from | to |
+//! |---|---|---|
+//! | `ProgramOrder` | a write, a call or a message | the earlier steps of its handler that supplied its fields or decided whether it ran |
+//! | `Message` | a handler or a decision | the message that it received, the rest of that quorum, and an earlier delivery |
+//! | `ReadFrom` | a read | the write that it saw |
+//! | `MissedWrite` | a read or a poll | a concurrent write that it did not see, and the message that was still on its way with it |
+//! | `RemovedBy` | a step that found a value missing | the delete, rollback, expiry or restart that removed it |
+//! | `WaitsFor` | a wait, or an effect that never came | the holder of the lock, the busy workers, or the last messages |
+//! | `InterruptedBy` | any step | the fault, failure or omitted step that hit it |
 
 use crate::{
     base::{

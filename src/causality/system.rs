@@ -9,6 +9,9 @@
 //! A wrong value can pass through any number of correct executions. The slice therefore follows all
 //! dependencies until it finds a race, or else a disturbed execution, and measures distances from
 //! that cause as well as from the witness.
+//!
+//! A write that matched no row is included if its handler went on as if it had written. The subjects
+//! of an exception are the tables of its handler's last statement.
 
 pub(crate) mod activity;
 pub(crate) mod citations;
