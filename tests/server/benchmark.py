@@ -4,6 +4,9 @@
 The CPU time includes every process. The start-up is measured with a short sweep, and subtracted.
 The time to the first seed is that of `check`, which imports the application and prepares its
 database. With `--baseline`, two programs take turns, and each figure is the median of the rounds.
+
+Python takes most of an application's time: each boot is a new fork, which copies the memory that it
+touches and serves its first request with cold caches.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@
 
 Run it with an interpreter that has requirements.txt. With `--baseline`, two programs take turns.
 Each search follows a short one that fills the cache.
+
+Half of the smallest test's time goes to imports, and less than a tenth to starting and copying
+servers. Tests share no running server: each has its own fixtures, and each thread runs a copy of
+the stopped cluster that holds them.
 """
 
 from __future__ import annotations
