@@ -5,10 +5,15 @@
 //! ```
 //!
 //! A state repeats another for a group if the actors take the same paths, and change the same
-//! columns, in every serial order, and the order decides the same values. A state next to
-//! a limit never does: a check before an atomic decrement oversells only at the last item. Nor does
-//! any state if the group's schedules have read an intermediate value, which a limit may test.
-//! A state in which a mask could hide a change does not stand for one in which it cannot.
+//! columns, in every serial order. The order must also decide the same values: a state differs if
+//! only there a rounded total depends on which actor is first. These states are never skipped:
+//!
+//! - A state next to a limit: a check before an atomic decrement oversells only at the last item.
+//! - Any state, if the group's schedules have read an intermediate value, which a limit may test.
+//!   That is a column of a read's first row that has one value in all serial orders, and another in
+//!   a race. The rows that a write returns are not compared.
+//! - A state in which a column changes from or to NULL or its value at the start, if it does so in
+//!   no earlier state. The mask of a generated value can hide any other change.
 
 use super::{
     Case, Participant, Search, Stage,
