@@ -116,7 +116,7 @@ fn every_scenario_in_a_document_can_be_loaded() {
     for path in documents() {
         for block in ron_blocks(&path).into_iter().filter(|block| is_scenario(&block.text)) {
             // These protocols need the examples' own programs, whose tests run the scenarios.
-            if !["protocol: Election()", "protocol: Redb()", "protocol: Engine("]
+            if !["protocol: Election()", "protocol: Engine("]
                 .iter()
                 .any(|it| block.text.contains(it))
             {
