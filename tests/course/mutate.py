@@ -5,6 +5,9 @@
 
 It fails if a broken mutant has full marks, or if an answer in `solutions.ron` has not. The
 exercises and labs are read from the checkout, so a change to them needs no build.
+
+Mutants that give up, forget or drop their log do so within the lab's limits. Others swap two calls
+to files, or hide their errors.
 """
 
 import argparse
