@@ -16,6 +16,7 @@ mod lessons;
 #[path = "../common/parallel.rs"]
 mod parallel;
 mod recipes;
+mod repeats;
 #[path = "../common/repository.rs"]
 mod repository;
 mod scenarios;
