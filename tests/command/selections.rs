@@ -22,7 +22,9 @@ const QUORUM: &str = r#"
     checks: [Linearizable],"#;
 
 fn scenario(base: &str, fields: &str) -> String {
-    format!("Scenario(title: \"Selections\",{base}\n{fields},\nrun: (for: \"4s\"))")
+    format!(
+        "Scenario(title: \"Selections\",{base}\n{fields},\nrun: (for: \"5s\", quiet_tail: \"1s\"))"
+    )
 }
 
 /// Returns the field `faults` with these rules, which lack their ids.
@@ -191,7 +193,7 @@ fn every_command_refers_to_the_rule_as_it_is_written() {
     assert_eq!(json.matches(r#""both":{"#).count(), 1, "{json}");
     let sweep =
         folder.expect(0, &["sweep", "s.ron", "-n", "5", "--set", "faults.both.do.down=9ms"]);
-    assert_contains(&sweep, &["faults `drop` in 100% of the seeds `both` in 100%"]);
+    assert_contains(&sweep, &["faults `drop` in 100 % of the seeds · `both` in 100 %"]);
 
     let why = folder.expect(0, &["why", "s.ron@1"]);
     assert_contains(&why, &["the crash of p1 and p2 (fault `both`)"]);

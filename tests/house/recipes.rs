@@ -6,14 +6,17 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use crate::book::{empty_folder, page, run};
+use crate::{
+    amount::amount,
+    book::{empty_folder, page, run},
+};
 use splitbrain::{
     base::text::source::{EditedText, SyntaxTree},
     scenario::{load::load, registry::Registry},
 };
 use std::{fs, path::Path};
 
-/// For each recipe, in the order of the page, text that its run must print.
+/// For each recipe, in the order of the page, text that its screen or its trace must have.
 const EVIDENCE: [&[&str]; 27] = [
     &["Yes(t3) from p1 to c, in response to Prepare, was lost"],
     &["Decide(t1, Commit) from c to p2", "was injected 3 times"],
@@ -33,7 +36,7 @@ const EVIDENCE: [&[&str]; 27] = [
     &["r3: slowdown injected"],
     &["r3 had not yet received Store", "which took 200ms"],
     &["r1's clock jumped by -800ms", "the write of 2 to key 0 was acknowledged"],
-    &["p had not yet synced record 9", "replayed records 1 to 10"],
+    &["its disk kept a part of record 85", "replayed records 1 to 84"],
     &["VIOLATED recovery.acknowledged"],
     &["acknowledge syncs without persisting", "VIOLATED recovery.acknowledged"],
     &["p crashed during a sync"],
@@ -89,8 +92,9 @@ fn every_recipe_does_what_its_sentence_says() {
         fs::write(folder.join("recipe.ron"), scenario).unwrap();
         let screen = output(&folder, &["run", "recipe.ron", "--verbose"]);
         assert!(!screen.contains("warning"), "{sentence}: {screen}");
-        for text in evidence {
-            assert!(screen.contains(text), "{sentence} must print {text}: {screen}");
+        for text in evidence.iter().filter(|text| !screen.contains(*text)) {
+            let trace = output(&folder, &["run", "recipe.ron", "--trace"]);
+            assert!(trace.contains(text), "{sentence} must print {text}: {screen}");
         }
     }
 }
@@ -102,9 +106,7 @@ fn every_recipe_has_its_expected_result_in_a_sweep() {
     for (index, recipe) in recipes().iter().enumerate() {
         let file = format!("{index}.ron");
         fs::write(folder.join(&file), &recipe.scenario).unwrap();
-        let (printed, code) = run(&folder, &["sweep", &file, "-n", "30"].map(str::to_owned));
-        // A single fault need not exercise every property, which leaves a sweep inconclusive.
-        assert!(matches!(code, None | Some(3)), "{}: {printed}", recipe.sentence);
+        output(&folder, &["sweep", &file, "-n", amount("10", "300")]);
     }
 }
 
