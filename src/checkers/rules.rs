@@ -192,7 +192,7 @@ impl Checker for Rules {
             names_seen: &|| self.events.names_seen(),
             commits: &self.commits,
         };
-        // Each rule has one failure kind, so a late response and a missing one shrink alike.
+        // Each rule has one failure kind, so a late response and a missing one shrink in the same way.
         let results = self.monitor.results(&self.events, &ending).into_iter();
         let results = results.zip(&self.monitor.rules().rules);
         results.map(|(result, rule)| result.with_failure_kind(rule.kind.name())).collect()

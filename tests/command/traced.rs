@@ -273,7 +273,8 @@ fn each_way_to_write_and_sync_has_its_verdict() {
     map_in_parallel(
         &cases.iter().flat_map(each).collect::<Vec<_>>(),
         |(way, system, (code, text))| {
-            let (scenario, program) = (engines.join("power.ron"), format!("./calls {way}"));
+            let scenario = engines.join("power.ron");
+            let program = format!("./calls {way}");
             let arguments = [
                 "-n",
                 "8",

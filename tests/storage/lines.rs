@@ -152,7 +152,8 @@ impl KeyValueEngine for Lines {
     type Settings = Settings;
 
     fn open(disk: &DiskHandle, settings: &Settings) -> EngineResult<Self> {
-        let (has, log) = (settings.has, disk.open("log")?);
+        let has = settings.has;
+        let log = disk.open("log")?;
         let mut store = Self {
             has,
             disk: disk.clone(),

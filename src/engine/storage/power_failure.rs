@@ -84,7 +84,8 @@ impl Core {
     fn choose_image(&self, node: NodeId, crash: &PendingCrash, key: DrawKey) -> (Survivors, u32) {
         let script = &self.setup.script;
         let disk = self.runtimes[usize::from(node.0)].storage.disk();
-        let (sectors, changes) = (disk.unsynced().0, disk.ordered_name_count());
+        let sectors = disk.unsynced().0;
+        let changes = disk.ordered_name_count();
         let is_calm = script.otherwise == ScriptFallback::Calm;
         let model = &self.setup.options().crash_model;
         let repeats = !model.has_all_images;
@@ -106,7 +107,8 @@ impl Core {
     /// Like `choose_image`, with the model checker's branches.
     fn explore_image(&mut self, node: NodeId) -> (Survivors, u32) {
         let disk = self.storage(node).disk();
-        let (sectors, names_all) = (disk.unsynced().0, disk.ordered_name_count());
+        let sectors = disk.unsynced().0;
+        let names_all = disk.ordered_name_count();
         let images_max = EXPLORED_IMAGES_MAX.min(EXPLORED_BYTES_MAX / disk.total_bytes().max(1));
         let is_mask = disk.has_only_sector_images() && sectors <= images_max.max(1).ilog2();
         let writes = if is_mask { Vec::new() } else { disk.unsynced_writes() };

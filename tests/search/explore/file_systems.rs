@@ -256,7 +256,8 @@ fn assert_law_holds(sequences: &[Vec<Call>]) {
 
 /// Draws calls that are valid under the real file systems.
 fn drawn_sequence(seed: u64, length: usize) -> Vec<Call> {
-    let (mut random, alphabet) = (ChaCha8Rng::seed_from_u64(seed), alphabet());
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let alphabet = alphabet();
     let mut calls = setup();
     while calls.len() < setup().len() + length {
         calls.push(alphabet[random.random_range(0..alphabet.len())].clone());

@@ -99,7 +99,8 @@ impl Tracing {
     }
 
     pub(super) fn tracer(self: &Arc<Self>, volatile: &[String]) -> Box<dyn Tracer> {
-        let (tracing, volatile) = (Arc::clone(self), volatile.to_vec());
+        let tracing = Arc::clone(self);
+        let volatile = volatile.to_vec();
         Box::new(RunTracer { process: None, workplace: None, tracing, volatile, boots: 0 })
     }
 

@@ -74,7 +74,8 @@ impl Disk {
         let length = sector.len();
         let mut indexes = (0..length).map(|skip| (nth as usize * 37 + 11 + skip) % length);
         let Some(index) = indexes.find(|index| !has_rotted(*index)) else { return };
-        let (at, byte) = (start + index as u32, sector[index] ^ 0x10);
+        let at = start + index as u32;
+        let byte = sector[index] ^ 0x10;
         file.stable.write(at, &[byte]);
         file.bit_flips.push(BitFlip { at, byte, rule: Some(rule) });
     }

@@ -49,7 +49,8 @@ impl Disk {
         let entry = if needs_entry { self.entry_of(change) } else { None };
         self.names.apply(change);
         self.change_count += 1;
-        let (event, order) = (stamp.event, self.change_count);
+        let event = stamp.event;
+        let order = self.change_count;
         self.changes.push(UnsyncedName { change, event, order, entry, is_synced: false });
         self.changed += 1;
     }

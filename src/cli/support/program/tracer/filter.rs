@@ -105,7 +105,8 @@ fn compile() -> Result<BpfProgram, BackendError> {
     for (call, conditions) in conditional {
         rules.entry(call).or_default().push(SeccompRule::new(conditions)?);
     }
-    let (otherwise, on_match) = (SeccompAction::Allow, SeccompAction::Trace(0));
+    let otherwise = SeccompAction::Allow;
+    let on_match = SeccompAction::Trace(0);
     SeccompFilter::new(rules, otherwise, on_match, TargetArch::x86_64)?.try_into()
 }
 

@@ -201,7 +201,8 @@ impl Folder {
     fn list(&self, directory: &Path, found: &mut Table<String, fs::FileType>) -> io::Result<()> {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
-            let (path, kind) = (entry.path(), entry.file_type()?);
+            let path = entry.path();
+            let kind = entry.file_type()?;
             if kind.is_dir() {
                 self.list(&path, found)?;
             }
