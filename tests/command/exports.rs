@@ -11,6 +11,7 @@
 //! of vector clocks, and the fields that the trace event format requires for each phase. The tools
 //! themselves need a browser and a network and were left out.
 
+mod causes;
 // Charts, compared with the trace.
 mod charts;
 mod passes;

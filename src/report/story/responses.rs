@@ -79,7 +79,7 @@ pub(super) fn add_requests(
         }
         step.inputs.extend(request.arrow.clone());
         if !std::mem::replace(&mut is_named, true) {
-            let mut phrase = format!(", in response to {}", name(run, receipt));
+            let mut phrase = format!(", in response to {}", name_of_request(run, request));
             let mut offset = request.offset.unwrap_or(step.text.len());
             if let Form::Fate { fate, .. } = &line[0].form {
                 offset -= " ".len() + fate.len();
@@ -92,11 +92,12 @@ pub(super) fn add_requests(
 
 /// Names a request by its type, since the response has its details. A short caption that hides the
 /// type, as that of a broker's event does, takes its place.
-fn name(run: &Run, request: &TraceEntry) -> String {
-    let label = run.catalog.messages.name(request.label).to_string();
+pub(super) fn name_of_request(run: &Run, request: &Request) -> String {
+    let receipt = run.entry(request.receipt).expect("a request has an entry");
+    let label = run.catalog.messages.name(receipt.label).to_string();
     let caption = run
         .details()
-        .caption(request.event)
+        .caption(receipt.event)
         .filter(|it| !it.starts_with(&label) && it.len() <= CAPTION_CHARS_MAX);
     caption.map_or(label, str::to_owned)
 }

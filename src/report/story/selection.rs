@@ -8,7 +8,7 @@
 
 use super::{
     and_list,
-    responses::{Request, add_requests},
+    responses::{Request, add_requests, name_of_request},
     step::{Halves, Mark},
 };
 use crate::{
@@ -262,7 +262,9 @@ fn lines<'c>(run: &Run, steps: impl Iterator<Item = &'c Candidate>) -> Vec<Vec<&
         let actor = candidate.step.node.map(Into::into);
         let is_barrier = |other: &&Candidate| {
             let lanes = other.step.marks[0].shape.lanes();
-            let mut later_inputs = candidate.step.inputs.iter().filter(|it| other.step.at <= it.at);
+            let request = candidate.request.as_ref().and_then(|request| request.arrow.as_ref());
+            let inputs = candidate.step.inputs.iter().chain(request);
+            let mut later_inputs = inputs.filter(|it| other.step.at <= it.at);
             other.step.is_lasting_fault()
                 || other.step.operation.is_some()
                 || actor.is_some_and(|actor| lanes.contains(&actor))
@@ -277,7 +279,8 @@ fn lines<'c>(run: &Run, steps: impl Iterator<Item = &'c Candidate>) -> Vec<Vec<&
     lines
 }
 
-/// Returns whether two steps differ only in one lane, and its nodes have the same role.
+/// Returns whether two steps differ only in one lane, and its nodes have the same role. Equal responses
+/// to different requests differ, because their line would name only one of the requests.
 fn are_alike(run: &Run, earlier: &Candidate, later: &Candidate) -> bool {
     let [one, other] = [earlier, later].map(|candidate| &candidate.step.marks[0]);
     let role = |lane| node_at(run, lane).map(|node| run.catalog.role_of[usize::from(node.0)]);
@@ -287,6 +290,10 @@ fn are_alike(run: &Run, earlier: &Candidate, later: &Candidate) -> bool {
         && other.at <= one.at + TOGETHER
         && lanes().filter(|(one, other)| one != other).count() == 1
         && lanes().all(|(one, other)| role(one) == role(other))
+        && match (&earlier.request, &later.request) {
+            (Some(one), Some(other)) => name_of_request(run, one) == name_of_request(run, other),
+            _ => true,
+        }
 }
 
 /// Gives a response a step of its own if another step comes between its request and it, so that no

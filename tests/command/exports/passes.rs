@@ -90,7 +90,7 @@ fn chart(text: &str, wanted: &str) -> Chart {
 
 /// Asserts that a text has these parts in this order.
 #[track_caller]
-fn assert_in_order(text: &str, parts: &[&str]) {
+pub(super) fn assert_in_order(text: &str, parts: &[&str]) {
     let mut rest = text;
     for part in parts {
         let Some((_, after)) = rest.split_once(part) else { panic!("`{part}` is missing: {text}") };
