@@ -22,7 +22,8 @@ fn assert_edge(scenario: &str, from: &str, kind: EdgeKind, to: &str) {
     let run = plan.runner().run(Seed(1), Recording::Full);
     let result = run.results_by_prominence().next().expect("the scenario has a check");
     let Verdict::Violated(witness) = &result.verdict else { panic!("{scenario} must fail") };
-    let draft = Draft::of(&run, &Faults::of(&run), result.property, witness);
+    let faults = Faults::of(&run);
+    let draft = Draft::of(&run, &faults, result.property, witness);
 
     let sentence = |vertex: Vertex| {
         let told = draft.candidates.iter().rfind(|told| told.vertices == [vertex])?;

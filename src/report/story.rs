@@ -11,6 +11,7 @@
 //! has reduced has exactly the faults that the failure needs.
 
 mod account;
+mod causes;
 mod deliveries;
 mod endless;
 mod events;
@@ -113,7 +114,9 @@ pub(crate) enum Faults<'a> {
 }
 
 /// The slice of a violation in words, before its steps are selected.
-pub(crate) struct Draft {
+pub(crate) struct Draft<'a> {
+    /// `None` for a system.
+    graph: Option<ProtocolGraph<'a>>,
     pub(crate) slice: Slice,
     pub(crate) candidates: Vec<Candidate>,
     /// For each distance, the number of steps up to which a story takes one at that distance.
@@ -162,12 +165,12 @@ pub(crate) fn involved(run: &Run, property: &str) -> (Vec<Symbol>, Vec<&'static 
     (circumstances.handlers, roles)
 }
 
-impl Draft {
+impl<'a> Draft<'a> {
     pub(crate) fn of(
-        run: &Run,
-        faults: &causality::faults::Faults<'_>,
+        run: &'a Run,
+        faults: &'a causality::faults::Faults<'a>,
         property: &str,
-        witness: &Witness,
+        witness: &'a Witness,
     ) -> Self {
         let wording = &Wording::of(run, faults);
         if run.catalog.is_system() {
@@ -178,6 +181,7 @@ impl Draft {
             let keys = graph.key.iter().map(|(name, it)| Key::new(name.as_str(), &it.to_string()));
             let circumstances = Circumstances::of(graph, &slice);
             return Self {
+                graph: None,
                 slice,
                 candidates,
                 room: &ROOM,
@@ -187,9 +191,9 @@ impl Draft {
             };
         }
 
-        let graph = &ProtocolGraph::of(run, faults, property, witness);
+        let graph = ProtocolGraph::of(run, faults, property, witness);
         let slice = graph.slice();
-        let candidates = ProtocolSlice::new(graph, &slice, wording, property).candidates();
+        let candidates = ProtocolSlice::new(&graph, &slice, wording, property).candidates();
         let room = if graph.follows_states() { &STATE_ROOM[..] } else { &ROOM };
         let circumstances = Circumstances::with_symptom(graph.symptom(&slice));
         Self {
@@ -199,6 +203,7 @@ impl Draft {
             keys: Vec::new(),
             circumstances,
             last_cause_at: graph.last_cause_at(),
+            graph: Some(graph),
         }
     }
 }
@@ -265,7 +270,10 @@ impl Story {
         let file_crash = storage::add_steps(&wording, witness, &mut told);
         told.extend(short_writes::steps(run, witness));
         let told = selection::make_room(run, told, &mut untold);
-        let steps = selection::merge(run, &told);
+        let mut steps = selection::merge(run, &told);
+        if let Some(graph) = &draft.graph {
+            ProtocolSlice::new(graph, &draft.slice, &wording, property).add_causes(&mut steps);
+        }
         assert!(steps.is_sorted_by_key(|step| step.at), "a story is in the order of time");
 
         // An exception's traceback follows its first line.

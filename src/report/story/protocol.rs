@@ -211,7 +211,7 @@ impl<'a> ProtocolSlice<'a> {
     }
 
     /// Returns the messages from other nodes that led to the turn of an event.
-    fn input_marks(&self, event: EventId) -> Vec<Mark> {
+    pub(super) fn input_marks(&self, event: EventId) -> Vec<Mark> {
         let is_remote =
             |it: &&TraceEntry| it.who != it.peer && node_at(self.graph.run, it.peer).is_some();
         let last = self.graph.turns.input(event).filter(is_remote);

@@ -54,6 +54,7 @@ impl RequestStory {
         let worded = ProtocolSlice::new(&graph, &slice, &wording, "");
         let mut steps = merge(run, &select(run, worded.candidates(), &ROOM).told);
         add_requests_of_replies(&worded, &mut steps);
+        worded.add_causes(&mut steps);
         Some(Self { story: Story::of_steps(steps), occasion })
     }
 
@@ -108,15 +109,9 @@ fn add_requests_of_replies(worded: &ProtocolSlice<'_>, steps: &mut [Step]) {
         let arrows = steps[index].marks.iter().chain(&steps[index].inputs);
         let receipts = arrows.filter_map(|reply| request_behind(worded.graph, reply));
         let mut requests: Vec<Mark> = receipts.map(|it| worded.message_mark(it)).collect();
-        requests.retain(|request| !steps.iter().any(|step| is_repetition(request, step)));
+        requests.retain(|request| !steps.iter().any(|step| step.repeats(request)));
         steps[index].inputs.splice(..0, requests);
     }
-}
-
-fn is_repetition(arrow: &Mark, step: &Step) -> bool {
-    let is_alike = |mark: &Mark| mark.shape == arrow.shape && mark.label.starts_with(&arrow.label);
-    step.until.is_some_and(|until| (step.at..=until).contains(&arrow.at))
-        && step.marks.iter().any(is_alike)
 }
 
 /// Returns the receipt that made a node send an arrow, if it came from the arrow's receiver.

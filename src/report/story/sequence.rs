@@ -33,6 +33,8 @@ use std::fmt::Write as _;
 
 /// A restart is drawn at most this much earlier than its time, above a message that it received.
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(10);
+/// A diagram that would be taller with the steps' causes has none of them, so that it fits on a screen.
+const ROWS_WITH_CAUSES_MAX: usize = 26;
 
 pub(in crate::report) struct Sequence<'a> {
     run: &'a Run,
@@ -180,6 +182,7 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
         pending.order_by_key(|row| row.at);
     }
     rows.extend(pending);
+    insert_causes(&mut rows, story);
 
     // Equal messages of one step share a row, and so do its equal later parts.
     rows.dedup_by(|row, above| {
@@ -201,6 +204,22 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
         is_repeated
     });
     rows
+}
+
+/// Adds each cause at its own time, since it may have led to its step only through other rows.
+fn insert_causes<'a>(rows: &mut Vec<Row<'a>>, story: &'a Story) {
+    let count: usize = story.steps.iter().map(|step| step.causes.len()).sum();
+    if ROWS_WITH_CAUSES_MAX < rows.len() + count {
+        return;
+    }
+    for step in &story.steps {
+        for cause in &step.causes {
+            let is_earlier =
+                |row: &Row<'_>| (row.at, row.marks[0].event) <= (cause.at, cause.event);
+            let index = rows.iter().rposition(is_earlier).map_or(0, |above| above + 1);
+            rows.insert(index, Row { at: cause.at, ..Row::of(cause, step, Colour::Grey) });
+        }
+    }
 }
 
 /// Adds a message above the step that it led to, above all else that its receiver did after its

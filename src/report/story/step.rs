@@ -29,6 +29,8 @@ pub(crate) struct Step {
     pub(super) marks: Vec<Mark>,
     /// The messages that its nodes acted on.
     pub(super) inputs: Vec<Mark>,
+    /// The earlier messages that led to it or to its ending, which only the sequence diagram has.
+    pub(super) causes: Vec<Mark>,
     /// A response or a restart, which may come after further steps.
     pub(super) ending: Option<Mark>,
     pub(super) part: Option<ActionPart>,
@@ -125,6 +127,7 @@ impl Step {
             text: sanitize(text),
             marks: vec![mark],
             inputs: Vec::new(),
+            causes: Vec::new(),
             ending: None,
             part: None,
             halves: None,
@@ -146,6 +149,13 @@ impl Step {
     pub(in crate::report) fn events(&self) -> impl Iterator<Item = EventId> {
         let marks = self.marks.iter().chain(&self.inputs).chain(&self.ending);
         self.event.into_iter().chain(marks.filter_map(|mark| mark.event))
+    }
+
+    /// Returns whether an arrow is one of its repetitions.
+    pub(super) fn repeats(&self, arrow: &Mark) -> bool {
+        let is_alike = |it: &Mark| it.shape == arrow.shape && it.label.starts_with(&arrow.label);
+        self.until.is_some_and(|until| (self.at..=until).contains(&arrow.at))
+            && self.marks.iter().any(is_alike)
     }
 
     /// Returns its place in a story. A step without an event follows the others of its time.

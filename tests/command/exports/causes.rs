@@ -47,3 +47,40 @@ fn equal_responses_to_different_requests_each_follow_their_own_cause() {
         ],
     );
 }
+
+#[test]
+fn the_response_that_leads_to_the_next_call_is_drawn_once() {
+    let sets = ["faults=[]", "protocol.stock=9", HOLDS];
+    let rows = report("next_call", "saga_orchestration/first_failure", &sets).rows;
+    assert_in_order(&rows, &["completed step `charge`", "Did charge", "Do reserve"]);
+    assert_eq!(rows.matches("Did charge").count(), 1, "{rows}");
+}
+
+#[test]
+fn the_quorum_behind_a_response_is_drawn_at_the_times_of_its_messages() {
+    let rows = report("quorum", "quorum/first_failure", &["protocol.w=3", HOLDS]).rows;
+    assert_in_order(
+        &rows,
+        &["r2,,stored", "r1,c1,Stored", "r2,c1,Stored", "r3,,stored", "r3,c1,Stored", "succeeded"],
+    );
+}
+
+#[test]
+fn the_diagram_of_a_failure_shows_how_an_event_reached_the_broker() {
+    let rows = report("broker", "saga_choreography/unreleased_stock", &[]).rows;
+    assert_in_order(
+        &rows,
+        &[
+            "inventory,,completed",
+            "inventory,broker,inventory done",
+            "broker,payment,inventory done",
+        ],
+    );
+}
+
+#[test]
+fn no_response_is_added_to_a_diagram_without_its_request() {
+    let rows = report("no_request", "presets/stripe", &[]).rows;
+    assert_contains(&rows, &["provider,server2,Response"]);
+    assert!(!rows.contains("Found("), "{rows}");
+}
