@@ -308,10 +308,14 @@ impl<'a> ProtocolGraph<'a> {
         // A step of a recovery repairs the crash before it, so the next crash says nothing about it.
         let mut later = self.faults.at(node, skip.at..=self.horizon).filter(|_| !is_at_boot);
         let crash = later.find(|(_, it)| it.is_crash() && skip.event < it.entry.event);
+        let turn = self.turns.input(skip.event);
+        let is_interrupted = turn.is_some()
+            && crash.is_some_and(|(_, crash)| self.turns.input(crash.entry.event) == turn);
         SkipRank {
             is_off_subject: !self.is_on_subject(skip.event),
             is_at_first_boot: is_at_boot && self.faults.crash_before(node, skip.event).is_none(),
             has_lost_nothing: self.crash_that_undid(skip.event).is_none(),
+            is_in_finished_turn: !is_interrupted,
             is_in_uncited_turn: !self.is_in_cited_turn(skip.event),
             has_no_crash_after: crash.is_none(),
             time_to_crash: crash.map(|(_, it)| it.entry.at.saturating_since(skip.at)),
@@ -329,6 +333,8 @@ struct SkipRank {
     /// A node that starts for the first time has nothing to recover.
     is_at_first_boot: bool,
     has_lost_nothing: bool,
+    /// A crash within the turn loses the rest of its work, which need not have reached a record.
+    is_in_finished_turn: bool,
     is_in_uncited_turn: bool,
     has_no_crash_after: bool,
     /// A crash soon after a skipped write or sync loses what that would have kept.

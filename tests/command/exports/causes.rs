@@ -84,3 +84,9 @@ fn no_response_is_added_to_a_diagram_without_its_request() {
     assert_contains(&rows, &["provider,server2,Response"]);
     assert!(!rows.contains("Found("), "{rows}");
 }
+
+#[test]
+fn an_omitted_step_is_told_in_the_handler_that_a_crash_interrupted() {
+    let screen = report("omitted", "saga_choreography/event_outside_the_transaction", &[]).screen;
+    assert_contains(&screen, &["∅ inventory skipped the step PublishWithEffect for saga 14"]);
+}
