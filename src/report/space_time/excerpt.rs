@@ -135,6 +135,9 @@ impl Excerpt<'_> {
             .and_then(|(_, fault)| run.history.iter().rfind(|it| it.invoked < fault.entry.event));
         let first = before_fault.or(run.history.first());
         let start = first.and_then(|call| index_of(run, call.invoked)).unwrap_or(0);
+        if let Some(call) = first {
+            self.add_partitions_at(call.invoked_at, faults);
+        }
 
         let facts = run.signals.iter().filter(|it| matches!(it.what, SignalKind::Stated(..)));
         let with_facts: Set<EventId> = facts.map(|signal| signal.event).collect();
@@ -149,6 +152,18 @@ impl Excerpt<'_> {
                 End | Force | Write | Sync | FileWrite => self.offer_with_causes(index),
                 _ if with_facts.contains(&entry.event) => self.offer_with_causes(index),
                 _ => {}
+            }
+        }
+    }
+
+    /// Adds the start of each partition that lasts at this time.
+    fn add_partitions_at(&mut self, at: Time, faults: &Faults<'_>) {
+        for (_, fault) in faults.lasting() {
+            if fault.is_partition()
+                && fault.overlaps(&(at..=at))
+                && let Some(start) = index_of(self.notes.run, fault.entry.event)
+            {
+                self.add(start);
             }
         }
     }

@@ -90,3 +90,27 @@ fn an_omitted_step_is_told_in_the_handler_that_a_crash_interrupted() {
     let screen = report("omitted", "saga_choreography/event_outside_the_transaction", &[]).screen;
     assert_contains(&screen, &["∅ inventory skipped the step PublishWithEffect for saga 14"]);
 }
+
+#[test]
+fn a_pass_follows_the_request_whose_client_waited_for_a_partition_to_end() {
+    let report = report("waiting_read", "quorum/first_failure", &["protocol.r=2", HOLDS]);
+    assert_contains(&report.screen, &["read key 0 (o2) → returned 1 at 0.104s"]);
+    assert_contains(&report.space_time, &["network partitioned", "partition healed"]);
+}
+
+#[test]
+fn a_crash_that_only_delays_a_request_is_drawn() {
+    let crash =
+        r#"faults=[(id: "crash", when: At("0ms"), do: Crash(node: "payment", down: "200ms"))]"#;
+    let sets = ["workload.operations_max=1", HOLDS, crash];
+    let rows = report("delay", "saga_choreography/unreleased_stock", &sets).rows;
+    assert_in_order(
+        &rows,
+        &[
+            "payment,,crashed",
+            "inventory,broker,inventory done",
+            "payment,,restarted",
+            "payment,,completed",
+        ],
+    );
+}

@@ -1,7 +1,7 @@
 //! Finds the faults that hit a request, and ranks them by how much of a recovery they show.
 //!
 //! ```text
-//!   crash       the node had begun the work, or later restores its result
+//!   crash       the node had begun the work, later restores its result, or was awaited
 //!   any fault   a message of the request was lost, duplicated or delayed
 //!   a pause, a slowdown or a partition that holds messages      the next step came during it
 //! ```
@@ -28,6 +28,9 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A request that is open for less before the end of a fault may not have waited for that end.
+const WAIT_MIN: Duration = Duration::from_millis(20);
+
 /// A fault that hit a request. The least one makes the best story.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Hit {
@@ -37,6 +40,8 @@ pub(super) struct Hit {
     /// A request that timed out says less about what has survived.
     is_unanswered: bool,
     pub(super) effect: Effect,
+    /// A client that has not waited for the end of the fault has not noticed it.
+    is_unnoticed: bool,
     /// A read shows less of a protocol than a change does, and a change that a checkpoint holds shows
     /// nothing of a replay.
     is_minor: bool,
@@ -80,7 +85,7 @@ enum Severity {
 pub(super) enum Effect {
     /// The request was under way at the node.
     Interrupted,
-    /// A message of the request met the fault.
+    /// A message of the request met the fault, or the request waited for the node's restart.
     Blocked,
     /// The request had ended, and the node's recovery had to restore its result.
     Restored,
@@ -137,7 +142,9 @@ impl<'g> HitFinder<'g> {
         let period = call.invoked_at..=end.checked_add(LONG).unwrap_or(Time::MAX);
         for (vertex, fault) in self.graph.faults.lasting().filter(|it| it.1.overlaps(&period)) {
             let effect = match &fault.kind {
-                FaultKind::Crash(_) => self.effect_of_crash(fault, call, work),
+                FaultKind::Crash(_) => self
+                    .effect_of_crash(fault, call, work)
+                    .or_else(|| effect_of_downtime(fault, call, work)),
                 FaultKind::Pause | FaultKind::Slowdown => effect_of_delay(fault, call, work),
                 FaultKind::Partition(lost) if lost.is_empty() => effect_of_delay(fault, call, work),
                 FaultKind::Disk | FaultKind::Partition(_)
@@ -159,6 +166,8 @@ impl<'g> HitFinder<'g> {
                 severity: self.severity(fault),
                 is_unanswered: answered_at(call).is_none(),
                 effect,
+                is_unnoticed: answered_at(call).is_some_and(|at| at < fault.until)
+                    || fault.until.saturating_since(call.invoked_at) < WAIT_MIN,
                 is_minor: matches!(call.operation, Operation::Read { .. })
                     || self.is_in_checkpoint(fault, work),
                 fault: index,
@@ -318,6 +327,26 @@ fn index_of(fault: Vertex) -> usize {
 
 pub(super) fn has_succeeded(call: &HistoryEntry) -> bool {
     matches!(call.ending, Some((_, OpOutcome::Ok(_))))
+}
+
+/// Finds a request that stood still until a crashed node was back, although it lost no message. A
+/// broker, for example, keeps an event until its subscriber polls again.
+fn effect_of_downtime(
+    crash: &Fault<'_>,
+    call: &HistoryEntry,
+    work: &RequestWork<'_>,
+) -> Option<(Effect, Duration)> {
+    if call.ending.is_some_and(|(ended_at, _)| ended_at < crash.until) {
+        return None;
+    }
+    let (earlier, later) =
+        work.entries.split_at(work.entries.partition_point(|entry| entry.at < crash.until));
+    let (last, next) = (earlier.last()?, later.first()?);
+    let has_waited = WAIT_MIN <= crash.until.saturating_since(last.at);
+    let has_resumed_at_node = [next.who, next.peer].contains(&crash.entry.who)
+        && next.at.saturating_since(crash.until) <= LONG;
+    let gap = Duration::from_nanos(last.at.as_nanos().abs_diff(crash.entry.at.as_nanos()));
+    (has_waited && has_resumed_at_node).then_some((Effect::Blocked, gap))
 }
 
 /// Finds the first step at a node of the fault that came during it, or right after it.
