@@ -21,6 +21,9 @@ use crate::{
     },
 };
 
+/// A step belongs to the work that a crash interrupted for this long: about a round trip with a sync.
+const STEP_AGE_MAX: Duration = Duration::from_millis(20);
+
 /// A time interval with an associated value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TimeSpan<T> {
@@ -64,7 +67,7 @@ pub(crate) struct Downtime {
     pub(crate) node: NodeId,
     /// The step that the node was about to execute.
     pub(crate) next_step: Option<u16>,
-    /// The last step that the node executed.
+    /// The last step that the node executed, if that was just before the crash.
     pub(crate) last_step: Option<u16>,
     /// The record whose forced write was in progress.
     pub(crate) forcing: Option<String>,
@@ -257,19 +260,23 @@ fn interrupted_work(node: NodeId, crash: &TraceEntry, before: &[TraceEntry]) -> 
     let mut disk_idle = false;
     let here = before.iter().rev().filter(|entry| entry.who == crash.who);
     for entry in here.take_while(|entry| entry.kind != TraceKind::Boot) {
+        let is_recent = crash.at.saturating_since(entry.at) <= STEP_AGE_MAX;
         match entry.kind {
             TraceKind::Step if entry.is_untaken_step() => {
                 down.next_step = Some(entry.label);
                 break;
             }
-            TraceKind::Step if down.last_step.is_none() => down.last_step = Some(entry.label),
+            TraceKind::Step if is_recent && down.last_step.is_none() => {
+                down.last_step = Some(entry.label)
+            }
             TraceKind::Durable | TraceKind::Synced => disk_idle = true,
             TraceKind::Force | TraceKind::Sync if !disk_idle && down.forcing.is_none() => {
                 down.forcing = Some(entry.text.clone());
             }
             _ => {}
         }
-        if down.last_step.is_some() && (disk_idle || down.forcing.is_some()) {
+        let is_step_known = down.last_step.is_some() || !is_recent;
+        if is_step_known && (disk_idle || down.forcing.is_some()) {
             break;
         }
     }

@@ -114,3 +114,16 @@ fn a_crash_that_only_delays_a_request_is_drawn() {
         ],
     );
 }
+
+#[test]
+fn a_crash_is_placed_after_a_step_only_if_that_was_recent() {
+    let folder = Folder::new("causes_recent_step");
+    let screen = |at: &str| {
+        let crash =
+            format!(r#"faults=[(id: "c", when: At("{at}"), do: Crash(node: "p2", down: "50ms"))]"#);
+        folder.expect(0, &["run", "two_phase_commit/gray_lamport", "--verbose", "--set", &crash])
+    };
+    assert_contains(&screen("15ms"), &["p2 crashed after step"]);
+    let late = screen("900ms");
+    assert!(late.contains("p2 crashed\n"), "{late}");
+}
