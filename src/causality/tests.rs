@@ -199,7 +199,7 @@ fn a_request_leads_to_the_partition_that_blocked_its_messages() {
         "raft/figure_8",
         "client1 asked n0 to write 1 to key 0 (o1) → timed out (outcome unknown) at 0.135s",
         EdgeKind::InterruptedBy,
-        "a partition blocked messages from n0 to n2, n3 and n4 for 10ms",
+        "a partition separated n0 from n2, n3 and n4 for 10ms",
     );
 }
 

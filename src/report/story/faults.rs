@@ -19,7 +19,7 @@ use crate::{
     },
     engine::{
         faults::{DiskFault, FaultAction, FaultDuration},
-        network::{Endpoint, LossReason},
+        network::{Endpoint, LossReason, PartitionDirection},
     },
     report::{event_format::describe_injection, prelude::*, text::format_duration},
 };
@@ -143,14 +143,17 @@ fn fate(wording: &Wording<'_>, lost: &TraceEntry, reason: LossReason) -> &'stati
     }
 }
 
-/// Describes a partition by the messages that it blocked, or else by its sides.
+/// Describes a one-way partition by the messages that it blocked, and any other by its sides.
 fn separation(run: &Run, cut: &TraceEntry, links: &Set<(Endpoint, Endpoint)>) -> String {
     let names = |ends: &Set<Endpoint>| {
         and_list(&ends.iter().map(|end| run.catalog.endpoint(*end)).collect::<Vec<_>>())
     };
     let senders: Set<Endpoint> = links.iter().map(|(from, _)| *from).collect();
     let receivers: Set<Endpoint> = links.iter().map(|(_, to)| *to).collect();
-    let is_one_way = senders.iter().all(|sender| !receivers.contains(sender));
+    let action = run.injection(cut).map(|injection| &injection.what);
+    let is_two_way =
+        matches!(action, Some(FaultAction::Cut { direction: PartitionDirection::Both, .. }));
+    let is_one_way = !is_two_way && senders.iter().all(|sender| !receivers.contains(sender));
     if !links.is_empty() && is_one_way && links.len() == senders.len() * receivers.len() {
         return format!("blocked messages from {} to {}", names(&senders), names(&receivers));
     }

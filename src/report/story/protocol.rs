@@ -382,6 +382,13 @@ impl<'a> ProtocolSlice<'a> {
         let predicate = format!("logged: {}", payload_text(run, record));
         let mut step = Step::of_node(run, NodeId(record.who.0), record.at, &predicate);
         step.inputs = self.input_marks(record.event);
+
+        let node = NodeId(record.who.0);
+        let mut later = self.graph.faults.at(node, record.at..=Time::MAX);
+        let crash = later.find(|(_, it)| it.is_crash() && record.event < it.entry.event);
+        if crash.is_none_or(|(_, crash)| self.graph.is_synced_before(record, crash)) {
+            step.marks[0].shape = Shape::Sync(record.who);
+        }
         step.in_event(record.event)
     }
 

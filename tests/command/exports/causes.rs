@@ -127,3 +127,21 @@ fn a_crash_is_placed_after_a_step_only_if_that_was_recent() {
     let late = screen("900ms");
     assert!(late.contains("p2 crashed\n"), "{late}");
 }
+
+#[test]
+fn only_a_one_way_partition_is_told_with_a_direction() {
+    let sets = [r#"workload[0][1].node="c1""#, HOLDS];
+    let screen = report("two_way", "quorum/first_failure", &sets).screen;
+    assert_contains(&screen, &["a partition separated c1 from r3"]);
+
+    let cut =
+        r#"faults.partition.do=CutOneWay(from: Nodes(["c1"]), to: Nodes(["r3"]), for: "60ms")"#;
+    let screen = report("one_way", "quorum/first_failure", &[sets[0], HOLDS, cut]).screen;
+    assert_contains(&screen, &["a partition blocked messages from c1 to r3"]);
+}
+
+#[test]
+fn a_synced_record_has_the_mark_of_a_sync() {
+    let report = report("record", "saga_orchestration/first_failure", &["ablate=[]", HOLDS]);
+    assert_contains(&report.sequence, &["■ logged: saga 1 runs"]);
+}
