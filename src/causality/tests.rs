@@ -22,7 +22,8 @@ fn assert_edge(scenario: &str, from: &str, kind: EdgeKind, to: &str) {
     let run = plan.runner().run(Seed(1), Recording::Full);
     let result = run.results_by_prominence().next().expect("the scenario has a check");
     let Verdict::Violated(witness) = &result.verdict else { panic!("{scenario} must fail") };
-    let draft = Draft::of(&run, &Faults::of(&run), result.property, witness);
+    let faults = Faults::of(&run);
+    let draft = Draft::of(&run, &faults, result.property, witness);
 
     let sentence = |vertex: Vertex| {
         let told = draft.candidates.iter().rfind(|told| told.vertices == [vertex])?;
@@ -198,7 +199,7 @@ fn a_request_leads_to_the_partition_that_blocked_its_messages() {
         "raft/figure_8",
         "client1 asked n0 to write 1 to key 0 (o1) → timed out (outcome unknown) at 0.135s",
         EdgeKind::InterruptedBy,
-        "a partition blocked messages from n0 to n2, n3 and n4 for 10ms",
+        "a partition separated n0 from n2, n3 and n4 for 10ms",
     );
 }
 
