@@ -12,12 +12,12 @@ use crate::{
 };
 use splitbrain::{
     base::text::source::{EditedText, SyntaxTree},
-    scenario::{load::load, registry::Registry},
+    scenario::{load::load, plan::Plan, registry::Registry},
 };
 use std::{fs, path::Path};
 
 /// For each recipe, in the order of the page, text that its screen or its trace must have.
-const EVIDENCE: [&[&str]; 27] = [
+const EVIDENCE: [&[&str]; 31] = [
     &["Yes(t3) from p1 to c, in response to Prepare, was lost"],
     &["Decide(t1, Commit) from c to p2", "was injected 3 times"],
     &["`lossy` (message loss) was injected"],
@@ -29,8 +29,8 @@ const EVIDENCE: [&[&str]; 27] = [
     &["1.000s ✖ r1 crashed", "1.000s ✖ r2 crashed"],
     &["`crashes` (crash) was injected 5 times"],
     &["r3 crashed and never restarted", "r1 crashed, losing its disk"],
-    &["1.050s p restarted", "1.050s … 1.100s ✖ p crashed"],
-    &["s took over"],
+    &["1.050s p restarted", "1.050s … 1.100s ✖ p crashed after step"],
+    &["s took over", "VIOLATED takeover.acknowledged"],
     &["a partition separated r1 and r2 from r3, r4 and r5 for 1.0s"],
     &["a partition blocked messages from payment to orchestrator"],
     &["r3: slowdown injected"],
@@ -43,8 +43,12 @@ const EVIDENCE: [&[&str]; 27] = [
     &["log.1 is damaged"],
     &["p2 voted no on t1", "c decided abort on t1"],
     &["payment sent Refused", "orchestrator crashed", "ended saga 1: compensated"],
+    &["payment compensated step `charge` of saga 1 0.244s inventory compensated step `reserve`"],
+    &["VIOLATED saga.dirty_read"],
     &["client2 read 0 from key 0"],
     &["payment skipped the step IdempotentStep", "VIOLATED saga.at_most_once"],
+    &["p2 restarted without its unsynced record", "VIOLATED durability"],
+    &["payment skipped the step PublishWithEffect", "VIOLATED saga.termination"],
 ];
 
 struct Recipe {
@@ -139,25 +143,44 @@ fn explain_finds_every_recipe_by_its_sentence() {
     }
 }
 
+/// Returns the rows of the page's table with this header: for each cell, its pieces of code.
+fn table(header: &str) -> Vec<Vec<Vec<String>>> {
+    let text = page("recipes.md");
+    let lines = text.lines().skip_while(|line| !line.starts_with(header)).skip(2);
+    let code = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect();
+    let rows = lines.take_while(|line| line.starts_with('|'));
+    let rows: Vec<_> =
+        rows.map(|row| row.trim_matches('|').split('|').map(code).collect()).collect();
+    assert_eq!(rows.len(), 5, "{header}");
+    rows
+}
+
+fn plan_of(protocol: &str) -> Plan {
+    let scenario = format!(
+        r#"Scenario(title: "", protocol: {protocol}, workload: Requests([]), checks: [Progress],
+                    run: (for: "1s"))"#
+    );
+    let loaded = load(&Registry::built_in(), "s", &EditedText::new(scenario));
+    loaded.unwrap_or_else(|error| panic!("{protocol}: {:?}", error.mistakes))
+}
+
 #[test]
 fn the_table_of_names_has_only_those_of_its_protocols() {
-    let text = page("recipes.md");
-    let rows: Vec<&str> = text.lines().filter(|line| line.starts_with("| `")).collect();
-    assert_eq!(rows.len(), 5);
-    for row in rows {
-        let cells: Vec<Vec<&str>> =
-            row.split('|').map(|cell| cell.split('`').skip(1).step_by(2).collect()).collect();
-        let [_, protocol, nodes, roles, messages, steps, _] = &cells[..] else { panic!("{row}") };
-        let scenario = format!(
-            r#"Scenario(title: "", protocol: {}, workload: Requests([]), checks: [Progress],
-                        run: (for: "1s"))"#,
-            protocol[0]
-        );
-        let plan = load(&Registry::built_in(), "s", &EditedText::new(scenario)).unwrap();
-        let catalog = &plan.catalog;
+    for row in table("| protocol | nodes") {
+        let [protocol, nodes, roles, messages, steps] = &row[..] else { panic!("{row:?}") };
+        let catalog = plan_of(&protocol[0]).catalog;
         assert_eq!(&catalog.nodes, nodes);
-        assert_eq!(&catalog.roles[..], roles);
-        assert!(messages.iter().all(|name| catalog.messages.find(name).is_some()), "{row}");
-        assert!(steps.iter().all(|name| catalog.steps.iter().any(|it| it.name == *name)), "{row}");
+        assert_eq!(&catalog.roles[..], &roles[..]);
+        assert!(messages.iter().all(|name| catalog.messages.find(name).is_some()), "{row:?}");
+        assert!(steps.iter().all(|name| catalog.steps.iter().any(|it| it.name == name)), "{row:?}");
+    }
+}
+
+#[test]
+fn each_entry_of_the_table_of_settings_loads() {
+    for row in table("| protocol | settings") {
+        for settings in &row[1] {
+            plan_of(&format!("{}({settings})", row[0][0]));
+        }
     }
 }
