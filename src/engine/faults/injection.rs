@@ -494,6 +494,7 @@ impl Core {
         }
         let forcing = !self.runtime(node).parked.is_empty();
         let unsynced = self.describe_unsynced_records(node);
+        self.withdraw_unfinished_replay(node);
         self.drop_volatile_state(node);
         let survived = match crash.mode {
             CrashMode::KeepCache => {

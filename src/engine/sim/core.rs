@@ -469,6 +469,24 @@ impl Core {
         self.observer.counters_mut().record_mut().work.push(note);
     }
 
+    /// Withdraws the note of a replay if the node crashes before it has read its files. A handler runs
+    /// ahead of its reads, so it has taken the note already.
+    pub(crate) fn withdraw_unfinished_replay(&mut self, node: NodeId) {
+        let runtime = &mut self.runtimes[usize::from(node.0)];
+        let notes = &mut self.observer.counters_mut().record_mut().work;
+        let is_reading = runtime.parked.iter().any(|it| matches!(it.waits_for, AsyncJob::Read(_)))
+            || runtime.deferred.iter().any(|effect| matches!(effect, Effect::ReadFile(..)));
+        let is_replay =
+            |note: &WorkNote| note.node == node && matches!(note.work, Work::Replayed { .. });
+        if is_reading
+            && let Some(index) = notes.iter().rposition(is_replay)
+            && runtime.notes_at_last_crash <= index
+        {
+            notes.remove(index);
+        }
+        runtime.notes_at_last_crash = notes.len();
+    }
+
     /// Reports to the checkers the node's log records that have taken effect since the last call.
     pub(crate) fn emit_log_facts(&mut self, node: NodeId) {
         let log = self.runtimes[usize::from(node.0)].storage.log_mut();

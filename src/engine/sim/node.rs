@@ -70,6 +70,8 @@ pub(crate) struct NodeRuntime {
     /// Whether the node is down permanently.
     pub(crate) permanently_down: bool,
     pub(crate) last_crash_mode: CrashMode,
+    /// The number of notes for stories, of all nodes, at this node's last crash.
+    pub(crate) notes_at_last_crash: usize,
     /// The number of concurrent handlers started, which also serves as their id.
     pub(crate) handlers_started: u32,
     pub(crate) running_handlers: Vec<u32>,
@@ -103,6 +105,7 @@ impl NodeRuntime {
             triggers_ran: false,
             permanently_down: false,
             last_crash_mode: CrashMode::Keep,
+            notes_at_last_crash: 0,
             handlers_started: 0,
             running_handlers: Vec::new(),
             observed_skew: ObservedSkew::default(),
@@ -112,6 +115,7 @@ impl NodeRuntime {
 
     pub(crate) fn reset(&mut self, clock: Clock) {
         (self.status, self.incarnation) = (0, 0);
+        self.notes_at_last_crash = 0;
         (self.pause_generation, self.slowdown_generation) = (0, 0);
         (self.booted, self.clock) = (false, clock);
         self.storage.reset();

@@ -145,3 +145,13 @@ fn a_synced_record_has_the_mark_of_a_sync() {
     let report = report("record", "saga_orchestration/first_failure", &["ablate=[]", HOLDS]);
     assert_contains(&report.sequence, &["■ logged: saga 1 runs"]);
 }
+
+#[test]
+fn a_restart_that_crashes_before_it_has_read_its_files_has_replayed_nothing() {
+    let again = r#"faults[+1]=(id: "again", when: Inside(event: Boot, nth: 2, effects: 1),
+                               do: Crash(node: Actor, down: "20ms"))"#;
+    let sets = ["protocol.acknowledge=EachCommit", HOLDS, again];
+    let screen = report("unfinished_replay", "wal/first_failure", &sets).screen;
+    assert!(!screen.contains("0.100s   p restarted, and replayed"), "{screen}");
+    assert_contains(&screen, &["0.120s p restarted, and replayed record 1"]);
+}
