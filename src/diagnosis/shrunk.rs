@@ -39,7 +39,7 @@ pub(crate) fn shrink_and_describe(
     is_interrupted: fn() -> bool,
 ) -> Result<ShrinkResult, String> {
     let mut shrunk = shrink(context, plan, seed, fingerprint).map_err(|error| error.to_string())?;
-    shrunk.draft.title = format!("{}, shrunk from seed {seed}", plan.title);
+    shrunk.draft.title = format!("{}, shrunk from seed {seed}", plan.title.trim_end_matches('.'));
     shrunk.draft.story = header_comment(&address, fingerprint, &shrunk, is_interrupted());
     Ok(shrunk)
 }

@@ -18,6 +18,7 @@ use crate::{
         plan::NO_CHECKS_TEXT,
     },
     search::{
+        exemptions::Exemptions,
         prelude::*,
         sweep::{SweepResult, SweepStopReason},
         sweep_account::Bound,
@@ -137,7 +138,11 @@ impl SummaryWriter<'_> {
         if self.header.slice.of > 1 {
             text += ", as far as this shard can tell";
         }
-        if !unexercised.is_empty() {
+        let exemptions = Exemptions::of(self.header, &self.result.tally);
+        if unexercised.iter().any(|property| exemptions.guards_another(property)) {
+            // The statistics count a property that a guard ignores as not exercised.
+            text += &format!("; ignored or not exercised: {}", join_with_and(&unexercised));
+        } else if !unexercised.is_empty() {
             text += &format!("; no seed exercised {}", join_with_and(&unexercised));
         }
         text
