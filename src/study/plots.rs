@@ -74,7 +74,11 @@ fn labelled_plot(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels)
     let description = format!("{}: {} against {}.", results.study.title, y.label, x.label);
     let lines = lines.into_values().collect();
     let notes = notes(results, chart, labels);
-    XyPlot { title: finding.clone(), description, notes, x, y, lines }
+    let title = match finding.is_empty() {
+        true => format!("{} against {}", y.label, x.label),
+        false => finding.clone(),
+    };
+    XyPlot { title, description, notes, x, y, lines }
 }
 
 /// Returns the axes that distinguish series: those that are neither on x nor fixed.

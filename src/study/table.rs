@@ -47,26 +47,25 @@ impl StudyResults<'_> {
     /// Renders the title, finding, table and footnotes for a terminal.
     pub fn screen(&self) -> String {
         let Study { title, finding, .. } = self.study;
-        format!(
-            "{}\n{}\n\n{}\n{}",
-            sanitize(title),
-            sanitize(finding),
-            self.rows(),
-            self.footnotes()
-        )
+        let mut heading = format!("{}\n", sanitize(title));
+        if !finding.is_empty() {
+            heading += &format!("{}\n", sanitize(finding));
+        }
+        format!("{heading}\n{}\n{}", self.rows(), self.footnotes())
     }
 
     /// Renders the results as Markdown, to accompany the charts.
     pub fn caption(&self) -> String {
         let Study { title, finding, .. } = self.study;
         let title = escape_markdown(title);
+        let gap = if finding.is_empty() { "" } else { "\n\n" };
         let finding = escape_markdown(finding);
         let table = format!("{}\n{}", self.rows(), self.footnotes());
         let mut fence = "```".to_owned();
         while table.contains(&fence) {
             fence.push('`');
         }
-        format!("# {title}\n\n{finding}\n\n{fence}text\n{table}{fence}\n")
+        format!("# {title}\n\n{finding}{gap}{fence}text\n{table}{fence}\n")
     }
 
     /// Returns a cell's label on each axis.

@@ -26,6 +26,10 @@ pub(super) use self::node::Lab;
 use super::study::{read, resolve_study};
 use crate::{
     base::text::diagnostic::suggest,
+    base::{
+        order::Order as _,
+        text::source::{SyntaxNode, SyntaxTree},
+    },
     cli::{
         prelude::*,
         support::{file_io, lookup::find, shell::shell_path},
@@ -116,7 +120,8 @@ pub(crate) fn new(environment: &Environment<'_>, arguments: &Arguments) -> Code 
         Template::Latency(arguments) => return latency::convert(environment, arguments),
         Template::Study { path, from: None } => (path, Ok(STUDY_TEMPLATE.to_owned())),
         Template::Study { path, from: Some(name) } => {
-            (path, read(environment, &resolve_study(name.as_ref())))
+            let text = read(environment, &resolve_study(name.as_ref()));
+            (path, text.map(|text| without_findings(&text)))
         }
         Template::Scenario { path, from: Some(name), .. } => {
             (path, read_scenario(environment, name))
@@ -147,6 +152,23 @@ pub(crate) fn new(environment: &Environment<'_>, arguments: &Arguments) -> Code 
             environment.usage_error(&format!("failed to write {}: {error}", path.display()))
         }
     }
+}
+
+/// Removes the findings of a study and of its charts, which need not hold once the copy is edited.
+fn without_findings(text: &str) -> String {
+    let Ok(tree) = SyntaxTree::parse(text) else { return text.to_owned() };
+    let charts = tree.root.field(text, "charts").map_or(&[][..], SyntaxNode::items);
+    let fields = std::iter::once(&tree.root).chain(charts).flat_map(SyntaxNode::fields);
+    let mut findings: Vec<_> = fields.filter(|field| field.name(text) == "finding").collect();
+    findings.order_by_key(|field| field.name);
+
+    let mut copy = text.to_owned();
+    for field in findings.iter().rev() {
+        let rest = text[field.value.span.end..].trim_start();
+        let rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
+        copy.replace_range(field.name.start..text.len() - rest.len(), "");
+    }
+    copy
 }
 
 /// Reads an existing scenario by name.

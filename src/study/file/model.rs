@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer, de::IgnoredAny};
 #[expect(dead_code, reason = "some fields are parsed from their source text")]
 pub(super) struct Study {
     pub(super) title: String,
+    #[serde(default)]
     pub(super) finding: String,
     pub(super) scenario: RawValue,
     #[serde(default)]
