@@ -363,7 +363,7 @@ fn the_summary_of_a_job_counts_the_failing_seeds() {
     let (before, _) = screen.split_once(" of 12 seeds").unwrap();
     let failing = before.rsplit(' ').next().unwrap();
     let summary = fs::read_to_string(home.join("summary.md")).unwrap();
-    assert!(summary.contains(&format!("| {failing} of 12 |")), "{screen}{summary}");
+    assert!(summary.contains(&format!("| {failing} of 12 seeds |")), "{screen}{summary}");
 }
 
 #[test]

@@ -14,7 +14,10 @@
 use super::{CiCase, CiFailure, CiOutcome, CiSuite, NOT_APPLICABLE};
 use crate::base::{
     digest::hash_text,
-    text::xml::{XmlPlace, escape_xml},
+    text::{
+        plural::plural,
+        xml::{XmlPlace, escape_xml},
+    },
 };
 use std::{borrow::Cow, fmt::Write as _, io::Write as _, path::Path};
 
@@ -101,29 +104,8 @@ fn escape_property(text: &str) -> String {
 pub(crate) fn summary(suites: &[CiSuite], written: usize) -> String {
     let room = SUMMARY_MAX.saturating_sub(written);
     let mut page =
-        "### splitbrain\n\n| scenario | seeds | failing seeds | checks passed | failed | undecided | skipped |\n\
-                    |---|---|---:|---:|---:|---:|---:|\n"
-            .to_owned();
-    for suite in suites {
-        let count = |is: fn(&CiOutcome) -> bool| {
-            suite.cases.iter().filter(|case| is(&case.outcome)).count()
-        };
-        let name = escape_cell(&format!("{} {}", suite.scenario, suite.variant));
-        _ = writeln!(
-            page,
-            "| {} | {} | {} | {} | {} | {} | {} |",
-            name.trim(),
-            escape_cell(&suite.seeds),
-            suite
-                .failing_seeds
-                .map(|(failing, all)| format!("{failing} of {all}"))
-                .unwrap_or_default(),
-            count(|outcome| matches!(outcome, CiOutcome::Passed)),
-            count(|outcome| matches!(outcome, CiOutcome::CiFailure(_) | CiOutcome::Error(_))),
-            count(|outcome| matches!(outcome, CiOutcome::Undecided(_))),
-            count(|outcome| matches!(outcome, CiOutcome::Skipped(_))),
-        );
-    }
+        "### splitbrain\n\n| scenario | result | seeds | cause |\n|---|---|---|---|\n".to_owned();
+    page.extend(suites.iter().map(summary_row));
     let mut omitted = 0;
     for (suite, case) in
         suites.iter().flat_map(|suite| suite.cases.iter().map(move |case| (suite, case)))
@@ -139,6 +121,37 @@ pub(crate) fn summary(suites: &[CiSuite], written: usize) -> String {
         _ = writeln!(page, "\n{omitted} more omitted: the summary reached its size limit.");
     }
     if room < page.len() { String::new() } else { page }
+}
+
+/// Formats a row such as `| a.ron | FAIL | 48 of 1000 seeds | durability |`.
+fn summary_row(suite: &CiSuite) -> String {
+    let outcomes = || suite.cases.iter().map(|case| &case.outcome);
+    let result = if outcomes().any(|it| matches!(it, CiOutcome::CiFailure(_) | CiOutcome::Error(_)))
+    {
+        "FAIL"
+    } else if outcomes().any(CiOutcome::fails_build) {
+        "UNDECIDED"
+    } else {
+        "PASS"
+    };
+    let seeds = match suite.failing_seeds {
+        Some((failing @ 1.., all)) if result == "FAIL" => {
+            format!("{failing} of {}", plural(all, "seed"))
+        }
+        _ => suite.seeds.clone(),
+    };
+
+    // The name of a failure is its property and a fingerprint.
+    let mut causes = Vec::new();
+    for case in suite.cases.iter().filter(|case| case.outcome.fails_build()) {
+        let property = case.name.split('/').next().unwrap_or_default();
+        if !causes.contains(&property) {
+            causes.push(property);
+        }
+    }
+    let name = format!("{} {}", suite.scenario, suite.variant);
+    let cells = [name.trim(), result, &seeds, &causes.join(", ")].map(escape_cell);
+    format!("| {} |\n", cells.join(" | "))
 }
 
 fn case_details(suite: &CiSuite, case: &CiCase) -> String {
@@ -294,7 +307,7 @@ mod tests {
     #[test]
     fn the_summary_has_the_trace_and_escapes_markup() {
         let page = summary(&[suite(1)], 0);
-        assert!(page.contains("| a,b.ron | 1 to 10 |  | 0 | 1 | 0 | 0 |"), "{page}");
+        assert!(page.contains("| a,b.ron | FAIL | 1 to 10 | "), "{page}");
         assert!(page.contains("&lt;more&gt;") && !page.contains("<more>"), "{page}");
         let trace = page.split("<pre>").nth(1).expect("the page has a trace");
         assert!(
