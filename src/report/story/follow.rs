@@ -30,10 +30,12 @@ use crate::{
 pub(crate) fn follow(run: &Run, key: &Key) -> Vec<Step> {
     let faults = Faults::of(run);
     let wording = Wording::of(run, &faults);
-    let mut candidates = match run.catalog.architecture() {
+    let work_on = |key: &Key| match run.catalog.architecture() {
         Some(_) => of_system(&wording, key),
         None => of_events(&wording, key),
     };
+    let mut candidates =
+        key.readings().iter().map(work_on).find(|work| !work.is_empty()).unwrap_or_default();
 
     let nodes: Set<NodeId> = candidates.iter().filter_map(|it| it.step.node).collect();
     let times = || candidates.iter().map(|it| it.step.at);
