@@ -99,7 +99,19 @@ impl Report<'_> {
             None if is_brief => self.brief_fixes(),
             None => self.all_fixes(),
         };
-        text + &self.unvaried() + &self.advice()
+        text + &self.inherent() + &self.unvaried() + &self.advice()
+    }
+
+    /// Says that the failure follows from the protocol's design, if it does.
+    fn inherent(&self) -> String {
+        let FailingRun { registry, plan, target, .. } = self.failing;
+        let mut found = plan.weakness(registry, &target.property);
+        if found.is_none() && self.explanation.best_repair().is_none() {
+            found = plan.missing_guarantee(registry, &target.property);
+        }
+        let Some(inherent) = found else { return String::new() };
+        let reason = wrap(&sanitize(&inherent.reason), SUMMARY_WIDTH).join("\n");
+        format!("\n{reason}\nSee `splitbrain explain {}`.\n", inherent.topic)
     }
 
     /// Returns the scenario with the best repair, if there is one.

@@ -50,6 +50,7 @@ mod choices;
 mod exceptions;
 mod expectation;
 mod explanation;
+mod inherent;
 mod invariants;
 
 pub mod run;
