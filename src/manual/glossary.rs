@@ -311,7 +311,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["next", "again", "advice"],
         "`next` suggests a command to continue with: `shrink` or `why` after a failure, otherwise \
          a sweep. `again` is the command that reproduces this output. `advice` says how to make an \
-         inconclusive sweep decide.",
+         inconclusive sweep decide, or which `expect` a failed run or sweep meets.",
         "next      splitbrain why two_phase_commit/partition@1",
     ),
     term(

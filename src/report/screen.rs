@@ -156,6 +156,7 @@ impl SummaryWriter {
         self.requests(run);
         self.costs(run);
         self.faults(&RuleReport::merge_parts(&run.rules));
+        self.expect_offer(account);
         self.address(address, run, context);
     }
 
@@ -252,6 +253,12 @@ impl SummaryWriter {
     fn longer_run(&mut self, account: &Account) {
         if let Some(longer) = &account.longer_run {
             self.block("longer", "", &sanitize(&longer.to_string()));
+        }
+    }
+
+    fn expect_offer(&mut self, account: &Account) {
+        if let Some(offer) = &account.expect_offer {
+            self.unwrapped("advice", offer);
         }
     }
 

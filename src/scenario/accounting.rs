@@ -206,6 +206,9 @@ pub(crate) struct Account {
     /// What a guard's pinned runs have shown, or how to make the scenario a guard.
     #[serde(skip_serializing)]
     pub(crate) guard: Option<String>,
+    /// The advice that offers the `expect` which a failed run meets.
+    #[serde(skip_serializing)]
+    pub(crate) expect_offer: Option<String>,
 }
 
 /// A difference between what a scenario asks for and what happened.

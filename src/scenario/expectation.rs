@@ -4,8 +4,29 @@
 //!   Violates("p") + violated: [q] ──▶ p is not violated; q is violated instead
 //! ```
 
-use super::model::{Expect, OTHERS};
-use crate::base::text::plural::join_with_and;
+use super::{
+    model::{Expect, OTHERS},
+    plan::{Plan, is_unexercised},
+    run::Run,
+};
+use crate::{
+    base::text::plural::join_with_and, checkers::Verdict, engine::sim::runner::StopReason,
+};
+
+impl Plan {
+    /// Returns the `expect` with which a run would pass, if there is one.
+    pub(crate) fn expect_met_by(&self, run: &Run) -> Option<Expect> {
+        let results = &run.judgements;
+        let is_undecided = is_unexercised(results)
+            || results.iter().any(|result| matches!(result.verdict, Verdict::Unknown(_)));
+        if is_undecided || run.has_panicked() || run.end.outcome != StopReason::Finished {
+            return None;
+        }
+        let violated = results.iter().filter(|it| matches!(it.verdict, Verdict::Violated(_)));
+        let violated: Vec<&str> = violated.map(|result| result.property).collect();
+        Some(self.expect.revised(&violated, false))
+    }
+}
 
 impl Expect {
     /// The properties that are expected to be violated.
@@ -56,6 +77,48 @@ impl Expect {
             [property] => format!("a violation of {property}"),
             properties => format!("violations of {}", join_with_and(properties)),
         }
+    }
+
+    /// Returns the names in the expectation, including `..`.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        let mut names = self.violations();
+        names.extend(self.allows_others().then_some(OTHERS));
+        names
+    }
+
+    /// Returns the expectation of exactly these violations, or of at least these. Those that this one
+    /// names stay first.
+    pub(crate) fn revised(&self, violated: &[&str], allows_others: bool) -> Self {
+        let mut names = self.violations();
+        names.retain(|name| violated.contains(name));
+        names.extend(violated.iter().filter(|name| !self.violations().contains(name)));
+        if !names.is_empty() && (allows_others || self.allows_others()) {
+            names.push(OTHERS);
+        }
+        match names[..] {
+            [] => Self::Holds,
+            [only] => Self::Violates(only.to_owned()),
+            _ => Self::ViolatesAll(names.into_iter().map(str::to_owned).collect()),
+        }
+    }
+
+    /// Formats the expectation as a scenario writes it.
+    pub(crate) fn to_ron(&self) -> String {
+        match self {
+            Self::Holds => "Holds".to_owned(),
+            Self::Violates(property) => format!("Violates({property:?})"),
+            Self::ViolatesAll(properties) => format!("ViolatesAll({properties:?})"),
+        }
+    }
+
+    /// Offers `met` in place of this expectation. A first violation is usually a bug, so it is offered
+    /// only for a scenario that demonstrates one.
+    pub(crate) fn offer(&self, met: &Self) -> String {
+        let condition = match self.violations().is_empty() {
+            true => "only if the scenario is meant to fail",
+            false => "if this result is right",
+        };
+        format!("{condition}, write `expect: {}`", met.to_ron())
     }
 
     /// Names every unexpected and every missing violation, or returns `None` if there are none.

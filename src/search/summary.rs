@@ -19,6 +19,7 @@ mod faults;
 mod json;
 mod model;
 mod next;
+mod unmet;
 
 pub(crate) use brief::render_line;
 pub(crate) use json::accounted_json;
@@ -80,7 +81,7 @@ pub(crate) fn program_flags() -> String {
 /// Formats the summary of a sweep for a terminal.
 pub fn render_text(header: &SweepHeader, result: &SweepResult) -> String {
     let account = sweep_account::of_statistics(header, &result.tally);
-    render_accounted(header, result, &account, &Detail::Verbose(None))
+    render_accounted(header, result, &account, &Detail::Verbose(None), false)
 }
 
 /// The story of one failing seed, with which a sweep's screen begins.
@@ -104,8 +105,9 @@ pub(crate) fn render_accounted(
     result: &SweepResult,
     account: &Account,
     detail: &Detail<'_>,
+    offers_expect: bool,
 ) -> String {
-    let mut writer = SummaryWriter::new(header, result);
+    let mut writer = SummaryWriter { offers_expect, ..SummaryWriter::new(header, result) };
     match *detail {
         Detail::Brief { story, names_file } => {
             writer.title(names_file || !header.variation.is_empty());
@@ -186,6 +188,8 @@ fn describe_stop_reason(reason: SweepStopReason) -> Option<&'static str> {
 }
 
 struct SummaryWriter<'a> {
+    /// Whether a sweep that fails names the `expect` that it meets.
+    offers_expect: bool,
     header: &'a SweepHeader,
     result: &'a SweepResult,
     out: String,
@@ -193,7 +197,7 @@ struct SummaryWriter<'a> {
 
 impl<'a> SummaryWriter<'a> {
     fn new(header: &'a SweepHeader, result: &'a SweepResult) -> Self {
-        Self { header, result, out: String::new() }
+        Self { offers_expect: false, header, result, out: String::new() }
     }
 
     fn counts(&self, property: &str) -> PropertyStats {
@@ -227,6 +231,7 @@ impl<'a> SummaryWriter<'a> {
         self.ending();
         self.gaps(account, &|_| false);
         self.omissions(account, true);
+        self.met_expectation();
         self.next_command(account);
     }
 

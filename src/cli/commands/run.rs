@@ -363,6 +363,10 @@ impl ScenarioRunner<'_> {
             }
             ExpectationResult::No(_) | ExpectationResult::Undecided(_) => {}
         }
+        if untested.unfired.is_empty() {
+            account.expect_offer =
+                self.expect_to_offer(&run, &met).map(|it| plan.expect.offer(&it));
+        }
         results.reason = expectation(plan, &met).text;
         let mut code = self.exit_code(&runner, &run, &met);
         if self.hash.is_some_and(|hash| !hash.matches(run.hash)) {

@@ -52,6 +52,12 @@ pub(crate) struct LoadedScenario {
     pub(crate) written: String,
 }
 
+/// Returns whether a failure of a scenario must be repaired rather than expected: it is a guard, or it
+/// lies beside the task of an exercise.
+pub(crate) fn has_fixed_expect(plan: &Plan, path: &Path) -> bool {
+    plan.guard().is_some() || path.with_file_name("task.md").exists()
+}
+
 /// Resolves paths and names to scenario files. A directory expands to all scenarios under it,
 /// sorted. Paths that are not on disk are looked up among the built-in scenarios.
 pub(crate) fn scenario_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, String> {

@@ -18,11 +18,13 @@ use super::{
 };
 use crate::{
     checkers::CheckResult,
+    engine::faults::chaos::Chaos,
     report::prelude::*,
     scenario::{
         accounting::{Account, NotApplicable, Severity},
         model::Expect,
         plan::ExpectationResult,
+        run::RuleReport,
     },
 };
 
@@ -64,6 +66,7 @@ pub(crate) fn brief_screen(
         screen.waiting(run);
     }
     screen.requests(run);
+    screen.expect_offer(judged.account);
 
     screen.unwrapped("run", address);
     screen.list("reports", &context.reports.iter().map(|it| sanitize(it)).collect::<Vec<_>>());
@@ -99,6 +102,7 @@ pub(crate) fn verdict_text(judged: JudgedRun<'_>) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
     screen.verdicts(judged);
     screen.omitted(judged.run, judged.account);
+    screen.expect_offer(judged.account);
     screen.out
 }
 
@@ -208,6 +212,9 @@ impl SummaryWriter {
             margin = " ".repeat(MARGIN);
         }
 
+        if matches!(met, ExpectationResult::No(_)) && !run.has_panicked() {
+            self.missing_violations(run, expect);
+        }
         if !is_plain_pass {
             self.other_checks(run, story, holding);
         }
@@ -215,6 +222,27 @@ impl SummaryWriter {
             self.list("n/a", &NotApplicable::lines(&account.not_applicable));
         }
         self.longer_run(account);
+    }
+
+    /// Says whether each expected violation that is missing had the chance to occur.
+    fn missing_violations(&mut self, run: &Run, expect: &Expect) {
+        let expected = expect.violations();
+        let missing =
+            run.judgements.iter().filter(|it| expected.contains(&it.property) && !is_violated(it));
+        let lines: Vec<String> = missing.map(describe_exercise).collect();
+        if lines.is_empty() {
+            return;
+        }
+        self.list("expected", &lines);
+
+        let rules = RuleReport::merge_parts(&run.rules);
+        // Chaos has a rule for each fault that it might have drawn.
+        let rules = rules.iter().filter(|it| 0 < it.counts.fired || !Chaos::is_rule_id(&it.id));
+        let firings: Vec<String> = rules.map(describe_firings).collect();
+        match firings.is_empty() {
+            true => self.block("faults", "", "the scenario has no fault rule"),
+            false => self.block("faults", "", &sanitize(&firings.join(" · "))),
+        }
     }
 
     fn other_checks(&mut self, run: &Run, story: Option<&Story>, holding: usize) {
@@ -265,6 +293,28 @@ impl SummaryWriter {
 
 fn is_violated(result: &CheckResult) -> bool {
     matches!(result.verdict, Verdict::Violated(_))
+}
+
+fn describe_exercise(result: &CheckResult) -> String {
+    let property = result.property;
+    match result.verdict {
+        Verdict::NotExercised => format!("{property} was not exercised"),
+        Verdict::Holds => format!("{property} was exercised {}, and held", times(result.exercised)),
+        Verdict::Unknown(_) | Verdict::Violated(_) => format!("{property} has no verdict"),
+    }
+}
+
+fn describe_firings(rule: &RuleReport) -> String {
+    let id = &rule.id;
+    match (rule.counts.fired, rule.counts.effects) {
+        (0, _) => format!("`{id}` never fired"),
+        (fired, 0) => format!("`{id}` fired {}, without effect", times(fired)),
+        (fired, _) => format!("`{id}` fired {}", times(fired)),
+    }
+}
+
+fn times(count: u64) -> String {
+    if count == 1 { "once".to_owned() } else { format!("{count} times") }
 }
 
 /// Formats `2 properties hold`, with `other` before the noun.

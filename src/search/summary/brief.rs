@@ -75,6 +75,7 @@ impl SummaryWriter<'_> {
             self.out += &story.text;
         }
         self.verdict(&verdict, account, story);
+        self.missing_violations(account);
         self.guard(account);
         self.not_applicable(account);
         if let Some(model) = &account.model {
@@ -98,6 +99,7 @@ impl SummaryWriter<'_> {
                 || has_advice && account.impossible.iter().any(|it| is_about(&it.property))
         });
         self.omissions(account, false);
+        self.met_expectation();
         self.next_command(account);
     }
 

@@ -3,6 +3,7 @@
 //! ```text
 //!   violated, not expected ──▶ shrink FILE@SEED        holds ──▶ sweep FILE
 //!   violated, as expected  ──▶ why FILE@SEED           cut short ──▶ the same run
+//!   violated, and more     ──▶ the same run, with the `expect` that it meets
 //!   nothing was exercised  ──▶ explain PROPERTY, which says what exercises it
 //! ```
 //!
@@ -16,7 +17,7 @@ use crate::{
         prelude::*,
         support::{
             address::short_address,
-            loading::scenario_files,
+            loading::{has_fixed_expect, scenario_files},
             shell::{set_flags, shell_path},
         },
     },
@@ -27,6 +28,7 @@ use crate::{
     },
     scenario::{
         guard,
+        model::Expect,
         plan::{ExpectationResult, Runner},
     },
     search::{guard::MINIMAL_SEED, summary::program_flags},
@@ -61,8 +63,27 @@ impl ScenarioRunner<'_> {
             let sets = set_flags(&self.arguments.sets);
             return format!("splitbrain sweep {scenario}{sets}{}", program_flags());
         }
+        // The story was that of the additional violation. With this `expect` it is the expected one.
+        let expected = self.file.plan.expect.violations();
+        if let Some(offered) = self.expect_to_offer(run, met)
+            && !expected.is_empty()
+            && expected.iter().all(|property| offered.allows(property))
+        {
+            let set = set_flags(&[("expect".to_owned(), offered.to_ron())]);
+            return format!("splitbrain run {}{set}{}", self.address(), program_flags());
+        }
         let verb = if matches!(met, ExpectationResult::Yes) { "why" } else { "shrink" };
         format!("splitbrain {verb} {}{}", self.address(), program_flags())
+    }
+
+    /// Returns the `expect` that a failed run meets, unless the user should not be led to write it.
+    pub(super) fn expect_to_offer(&self, run: &Run, met: &ExpectationResult) -> Option<Expect> {
+        let plan = &self.file.plan;
+        let is_unmet = matches!(met, ExpectationResult::No(_));
+        if !is_unmet || self.arguments.until.is_some() || has_fixed_expect(plan, &self.file.path) {
+            return None;
+        }
+        plan.expect_met_by(run)
     }
 
     /// After a repair, the scripted faults of a guard's minimal run may never fire.

@@ -14,6 +14,7 @@ use crate::{
         Format,
         prelude::*,
         support::{
+            loading::has_fixed_expect,
             panics::{catch_panic, displayed},
             summary::{Summary, variant_name},
         },
@@ -96,7 +97,9 @@ impl<'a> Screens<'a> {
         if self.has_printed && !self.defers_failures() || !self.deferred.is_empty() {
             self.add_text("\n");
         }
-        self.add_text(&summary::render_accounted(head, swept, account, &detail));
+        let offers_expect =
+            plan.is_some_and(|plan| !has_fixed_expect(plan, head.scenario.as_ref()));
+        self.add_text(&summary::render_accounted(head, swept, account, &detail, offers_expect));
         let failing =
             head.unexpected(&swept.tally).iter().map(|(_, failure)| failure.smallest).min();
         if let (Some(plan), Some(seed)) =
