@@ -12,7 +12,7 @@
 //!
 //! Limits: protocols and checks of other crates are not covered.
 
-use super::faults::FaultSpec;
+use super::{faults::FaultSpec, registry::Registry};
 use crate::engine::faults::DiskFault;
 
 type Protocols = &'static [&'static str];
@@ -93,6 +93,13 @@ pub(super) fn applies_to(protocol: &str, check: &str) -> bool {
     row.is_none_or(|(_, groups)| groups.iter().any(|group| group.contains(&protocol)))
 }
 
+/// Returns whether a check is worth offering for a protocol. Either may be unknown, or a user's.
+pub(super) fn fits(registry: &Registry, protocol: &str, check: &str) -> bool {
+    let is_known = registry.nameable_protocols().any(|known| known.name() == protocol);
+    let are_built_in = is_known && registry.is_built_in(protocol) && registry.is_built_in(check);
+    !are_built_in || applies_to(protocol, check)
+}
+
 /// Returns whether a built-in protocol stores data in raw files.
 pub(super) fn has_raw_files(protocol: &str) -> bool {
     WITH_RAW_FILES.contains(&protocol)
@@ -151,7 +158,7 @@ pub(super) fn immunity(protocol: &str, fault: &FaultSpec) -> Option<(&'static st
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{checkers, scenario::registry::Registry};
+    use crate::checkers;
 
     #[test]
     fn the_tables_name_only_built_in_entries_and_classify_every_check() {

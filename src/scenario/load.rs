@@ -19,7 +19,7 @@ use self::{
 };
 use super::{
     accounting::{self, CheckGaps},
-    chaos,
+    applicability, chaos,
     guard::{self, Guard},
     invariants, missing_program,
     model::{Clients, Order, Scenario, public_sections},
@@ -45,7 +45,7 @@ use crate::{
     },
     blocks::rpc::{Backoff, Settings},
     checkers::{
-        CheckEntry,
+        self, CheckEntry,
         rules::{self, stands_for},
         selection::ONLY,
     },
@@ -145,7 +145,14 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
     let tree = SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?;
     // The other errors of a newer file would only mislead.
     ModelVersion::parse(text, &tree.root).map_err(fail)?;
-    let mut loader = Loader { registry, text, root: &tree.root, draft: None, errors: Vec::new() };
+    let mut loader = Loader {
+        registry,
+        text,
+        root: &tree.root,
+        draft: None,
+        is_trial: false,
+        errors: Vec::new(),
+    };
     let scenario = loader.collect_errors(decode_scenario(text, &tree.root));
     let chaos = chaos::section(text, &tree.root);
     let chaos = chaos.and_then(|node| loader.collect_errors(chaos::parse(text, &tree.root, node)));
@@ -176,6 +183,25 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
     }
 }
 
+/// Returns the errors of a text in which a suggestion is tried.
+pub(super) fn errors_without_help(
+    registry: &Registry,
+    text: &str,
+    root: &SyntaxNode,
+) -> Vec<Diagnostic> {
+    let mut loader =
+        Loader { registry, text, root, draft: None, is_trial: true, errors: Vec::new() };
+    let scenario = loader.collect_errors(decode_scenario(text, root));
+    if let Some(node) = chaos::section(text, root) {
+        loader.collect_errors(chaos::parse(text, root, node));
+    }
+    loader.plan("", scenario);
+    missing_program::drop_consequences(&mut loader.errors);
+    loader.errors.order_by_key(|error| error.span);
+    loader.errors.dedup();
+    loader.errors
+}
+
 /// Deserializes all sections that the public schema has.
 pub(super) fn decode_scenario(text: &str, root: &SyntaxNode) -> Result<Scenario, Vec<Diagnostic>> {
     let whole_text = crate::base::text::source::Span { start: 0, end: text.len() };
@@ -190,7 +216,8 @@ pub(super) fn load_with_draft(
     draft: &Draft,
 ) -> Option<Plan> {
     let root = &SyntaxTree::parse(text).ok()?.root;
-    let mut loader = Loader { registry, text, root, draft: Some(draft), errors: Vec::new() };
+    let mut loader =
+        Loader { registry, text, root, draft: Some(draft), is_trial: false, errors: Vec::new() };
     let empty_span = crate::base::text::source::Span { start: 0, end: 0 };
     let scenario = selection::decode_scenario(text, &public_sections(text, root), empty_span);
     let scenario = loader.collect_errors(scenario);
@@ -202,6 +229,8 @@ pub(super) fn load_with_draft(
 struct Loader<'a> {
     /// Supplies the requests and the script if the text omits them.
     draft: Option<&'a Draft>,
+    /// Whether only the errors are wanted, so that nothing is simulated.
+    is_trial: bool,
     registry: &'a Registry,
     text: &'a str,
     root: &'a SyntaxNode,
@@ -369,7 +398,7 @@ impl Loader<'_> {
         protocol: (&dyn ConfiguredProtocol, &Catalog),
         heal_at: Option<Time>,
     ) -> Vec<Diagnostic> {
-        if !self.errors.is_empty() || self.draft.is_some() {
+        if !self.errors.is_empty() || self.draft.is_some() || self.is_trial {
             return Vec::new();
         }
         let source = (self.text, self.root);
@@ -382,6 +411,7 @@ impl Loader<'_> {
         matches!(latency_model, LatencyModel::Pct(_) | LatencyModel::Mixed)
             && chaos::section(self.text, self.root).is_none()
             && self.errors.is_empty()
+            && !self.is_trial
     }
 
     /// Returns the model from which message latencies are drawn. Its default depends on whether
@@ -598,8 +628,10 @@ impl Loader<'_> {
         if scenario.expect.allows_others() && scenario.expect.violations().is_empty() {
             let node = self.root.field(self.text, "expect").unwrap_or(self.root);
             let message = "`..` needs at least one named property beside it";
-            let help = "write `ViolatesAll([\"no_blocking\", \"..\"])` to expect this violation and \
-                 allow others";
+            let example = listed().next().unwrap_or("…");
+            let help = format!(
+                "write `ViolatesAll([\"{example}\", \"..\"])` to expect this violation and allow others"
+            );
             let found = Diagnostic::error(Code::BadSetting, node.anchor(), message).help(help);
             self.errors.push(found);
         }
@@ -620,13 +652,33 @@ impl Loader<'_> {
             let message = format!("no listed check covers `{property}`");
             let diagnostic =
                 Diagnostic::error(Code::UnknownProperty, span, message).label("not checked here");
+            let protocol = self.protocol_name().map_or("", |name| name.of(text));
+            // A check such as `Rules` stands for any name, so it is no remedy once it is listed.
+            let is_listed = |entry: &CheckEntry| checks.iter().any(|it| it.name == entry.name);
             self.errors.push(match owner {
                 Some(entry) if has_only(entry) => {
                     diagnostic.help(format!("add it to `only` of `{}`", entry.name))
                 }
-                Some(entry) => diagnostic.help(format!("add `{}` to `checks`", entry.name)),
-                None => diagnostic.suggest(property, "properties", listed()),
+                Some(entry) if !applicability::fits(self.registry, protocol, entry.name) => {
+                    diagnostic
+                        .suggest(property, "properties", listed())
+                        .help(format!("its check `{}` does not apply to {protocol}", entry.name))
+                }
+                Some(entry) if !is_listed(entry) => diagnostic.help(self.help_to_add(entry)),
+                _ => diagnostic.suggest(property, "properties", listed()),
             });
+        }
+    }
+
+    /// Says how to add a check, whose name is not enough if it has required settings.
+    fn help_to_add(&self, entry: &CheckEntry) -> String {
+        let name = entry.name;
+        let schema = checkers::SETTINGS.iter().find(|schema| schema.name == name);
+        let needs_settings = schema.is_some_and(|it| !(it.defaults)().needed.is_empty());
+        if self.registry.is_built_in(name) && (needs_settings || name == rules::ENTRY.name) {
+            format!("`checks` lacks `{name}`; `splitbrain explain {name}` shows how to write it")
+        } else {
+            format!("add `{name}` to `checks`")
         }
     }
 

@@ -146,11 +146,12 @@ fn find(
         let message = "only one preset is allowed: write the settings of the second one explicitly";
         return Err(Diagnostic::error(Code::DuplicateField, second.name, message));
     }
+    let applicable = || all().filter(|preset| preset.protocols.contains(&protocol));
     let Some(name) = preset_name(text, field) else {
-        let message = "expected the name of a preset, such as \"kafka_3\"";
+        let example = applicable().next().map(|preset| format!(", such as \"{}\"", preset.name));
+        let message = format!("expected the name of a preset{}", example.unwrap_or_default());
         return Err(Diagnostic::error(Code::WrongType, field.anchor(), message));
     };
-    let applicable = || all().filter(|preset| preset.protocols.contains(&protocol));
     applicable().find(|preset| preset.name == name).ok_or_else(|| {
         let message = match all().find(|preset| preset.name == name) {
             Some(other) => format!("`{name}` is a preset of {}", other.protocols.join(", ")),

@@ -59,6 +59,11 @@ impl Registry {
         Self { server: Some(server), ..self.copy() }
     }
 
+    /// Returns a copy whose scenarios start no program and use no server.
+    pub(super) fn without_processes(&self) -> Self {
+        Self { launcher: None, server: None, ..self.copy() }
+    }
+
     pub(crate) fn server(&self) -> Option<&dyn Server> {
         self.server.as_deref()
     }

@@ -11,7 +11,7 @@
 
 use crate::{
     base::text::decode::decode_named,
-    engine::{clients::Workload, events::request_kinds::RequestKind},
+    engine::{clients::Workload, events::request_kinds::RequestKind, sim::runner::ProtocolFactory},
     scenario::prelude::*,
 };
 
@@ -51,6 +51,27 @@ pub(super) fn unsupported_request_errors(
     unsupported.into_iter().map(error_for).collect()
 }
 
+/// Returns the names of the workloads that can drive a protocol.
+pub(super) fn workloads_for(
+    registry: &Registry,
+    protocol: &dyn ProtocolFactory,
+) -> Vec<&'static str> {
+    let supported = protocol.requests();
+    let is_supported = |issued: &RequestKind| supported.iter().any(|known| known.is(*issued));
+    let fits = |entry: &&crate::workload::WorkloadEntry| {
+        let is_usual = protocol.example().workload.split('(').next() == Some(entry.name);
+        let mut issued = default_requests(entry);
+        if issued.is_empty() {
+            issued = requests_with(entry, r#"rate: "1/s""#);
+        }
+        // A list of requests can hold any.
+        let is_possible =
+            entry.name == "Requests" || !issued.is_empty() && issued.iter().all(is_supported);
+        supported.is_empty() || is_usual || is_possible
+    };
+    registry.workloads().iter().filter(fits).map(|entry| entry.name).collect()
+}
+
 /// Returns the quoted names of the workloads that issue `request` with their default settings.
 pub(crate) fn workloads_issuing(registry: &Registry, request: &str) -> Vec<String> {
     let issues = |entry: &&crate::workload::WorkloadEntry| {
@@ -61,7 +82,11 @@ pub(crate) fn workloads_issuing(registry: &Registry, request: &str) -> Vec<Strin
 
 /// Returns a workload's request kinds with default settings. Empty if it has required settings.
 fn default_requests(entry: &crate::workload::WorkloadEntry) -> Vec<RequestKind> {
-    let text = format!("{}()", entry.name);
+    requests_with(entry, "")
+}
+
+fn requests_with(entry: &crate::workload::WorkloadEntry, settings: &str) -> Vec<RequestKind> {
+    let text = format!("{}({settings})", entry.name);
     let built = SyntaxTree::parse(&text).ok().and_then(|tree| {
         let named = decode_named(&text, &tree.root).ok()?;
         (entry.build)(&text, &named).ok()

@@ -8,17 +8,23 @@
 //!
 //! The decoder knows only the names that serde gives it, so it cannot tell which variant takes a
 //! number, or what a missing field holds. The schema can. The help reuses what the user wrote
-//! wherever that fits, and otherwise gives an example.
+//! wherever that fits, and otherwise gives an example. Each text is first pasted and loaded (`trial`),
+//! and is printed only if that removes the error. `tests/command/advice/law.rs` checks this.
 //!
 //! Limits: a schema does not say which fields have defaults, so an example may set more than needed.
 
+mod elsewhere;
 mod examples;
+mod forms;
 mod names;
+mod sections;
 mod steps;
+mod trial;
 
 use super::{chaos, model::Scenario};
 use crate::{
     base::{
+        order::Order as _,
         settings::{
             ArgumentSchema, Described as _, FieldSchema, Quantity, SettingsSchema as Schema,
             VariantSchema,
@@ -31,7 +37,10 @@ use crate::{
     scenario::prelude::*,
     workload,
 };
-use examples::{EXAMPLE_TEXT, example, variant_example};
+use elsewhere::{Match, UnknownField};
+use examples::variant_example;
+use sections::Sections;
+use trial::{Trial, Trials};
 
 /// The number of variants that the help for an unknown one spells out.
 const VARIANT_EXAMPLES_MAX: usize = 3;
@@ -61,14 +70,17 @@ pub(super) fn add(
 ) {
     let name = root.field(text, "protocol").and_then(|node| node.name(text));
     let protocol = registry.nameable_protocols().find(|known| Some(known.name()) == name);
-    let meant = name.map_or_else(Vec::new, |name| names::protocols_like(registry, name));
+    let sections = Sections::new(registry, text, root);
+    errors.order_by_key(|error| error.span);
+    errors.dedup();
+    let trials = Trials::new(registry, text, errors);
 
     // A field with a wrong name is one mistake, although the right one is then missing too.
     let mut renamed = Vec::new();
     errors.retain(|error| {
         let value = value_at(text, root, protocol, error.span.start);
         let value = value.filter(|_| error.code == Code::MissingField);
-        let found = value.and_then(|value| value.renamed_field(error));
+        let found = value.and_then(|value| value.renamed_field(error, &trials.of(error)));
         let is_kept = found.is_none();
         renamed.extend(found);
         is_kept
@@ -79,68 +91,127 @@ pub(super) fn add(
     }
 
     for error in errors {
-        // A name that is only misspelt already has its correction, unless it is a workload: the
-        // nearest one may not suit the protocol.
-        let is_corrected = error.help.iter().any(|help| help.starts_with("did you mean"));
-        if !is_corrected || error.code == Code::UnknownWorkload {
-            let likeliest = protocol.or(meant.first().copied());
-            error.help.extend(help_with_unknown_section(error.code, likeliest, &meant));
+        let trial = &trials.of(error);
+        if sections.help(error, trial) {
+            continue;
         }
-        let Some(value) = value_at(text, root, protocol, error.span.start) else { continue };
-        let is_choice = matches!(error.code, Code::WrongType | Code::UnknownVariant);
-        match error.code {
-            Code::MissingField => value.help_with_missing_fields(error, protocol),
-            Code::UnknownField => match renamed.iter().find(|(span, _)| *span == error.span) {
-                Some((_, help)) => error.help.push(help.clone()),
-                None => {
-                    add_guesses(error, value.help_with_unknown_field(error.span));
-                    let protocol = protocol.filter(|_| value.field == "protocol");
-                    error.help.extend(
-                        protocol.and_then(|it| steps::help_with_setting(it, value, error.span)),
-                    );
-                }
-            },
-            Code::UnknownVariant => add_guesses(error, value.help_with_unknown_variant()),
-            Code::WrongType if error.help.is_empty() || !value.converted().is_empty() => {
-                error.help = vec![value.replacement()];
+        let node = node_at(root, error.span.start);
+        let is_whole_value = error.span == node.span || error.span == node.anchor();
+        // The schema may end at a value around the one with the error.
+        let value = value_at(text, root, protocol, error.span.start);
+        let value = value.filter(|value| value.node.span == node.span);
+        if let Some((protocol, "ask")) = protocol.zip(value.map(|value| value.field)) {
+            list_supported_requests(error, protocol, error.span.of(text));
+        }
+        if is_whole_value || error.code == Code::UnknownField {
+            keep_tested_spelling(error, text, trial);
+        }
+
+        match (error.code, value) {
+            (Code::MissingField, Some(value)) => {
+                value.help_with_missing_fields(error, protocol, trial);
             }
-            Code::BadQuantity if error.help.is_empty() => error.help.extend(value.quantity_help()),
+            (Code::UnknownField, Some(owner)) => {
+                let field = node.fields().iter().find(|field| field.name == error.span);
+                if let Some((_, help)) = renamed.iter().find(|(span, _)| *span == error.span) {
+                    error.help.push(help.clone());
+                } else if let Some(field) = field {
+                    let unknown = UnknownField { root, protocol, owner, field };
+                    help_with_unknown_field(error, &unknown, trial);
+                }
+            }
+            (Code::UnknownVariant, Some(value)) => {
+                let guess = value.help_with_unknown_variant(error, trial);
+                add_guesses(error, guess);
+            }
+            (Code::WrongType | Code::BadQuantity, _) if is_whole_value => {
+                forms::help_with_wrong_kind(error, (text, node), value, trial);
+            }
+            (Code::BadSetting, None) if is_whole_value => {
+                let tested = |help: &String| forms::tested(help, node.span, trial);
+                error.help = error.help.iter().filter_map(tested).collect();
+            }
             _ => {}
         }
-        if is_choice && value.field == "service" && name == Some("SagaOrchestration") {
+        let is_choice = matches!(error.code, Code::WrongType | Code::UnknownVariant);
+        let is_service = value.is_some_and(|value| value.field == "service");
+        if is_choice && is_service && name == Some("SagaOrchestration") {
             error.help.push(OWN_SERVICES.to_owned());
         }
     }
 }
 
-/// Adds the guesses that follow from a name's meaning. They replace one from its spelling alone.
-fn add_guesses(error: &mut Diagnostic, guesses: impl IntoIterator<Item = String>) {
-    for guess in guesses {
-        for help in error.help.iter_mut().filter(|help| help.starts_with("did you mean")) {
-            let list = help.split_once("? ").map(|(_, list)| list.to_owned());
-            *help = list.expect("the list of names follows the question");
-        }
-        error.help.push(guess);
+/// Removes "did you mean" if that name would be an error too, and returns whether the question stays.
+fn keep_tested_spelling(error: &mut Diagnostic, text: &str, trial: &Trial<'_>) -> bool {
+    let Some(nearest) = error.nearest_name() else { return false };
+    let written = error.span.of(text);
+    // In a longer text, such as SQL, the name is only a part.
+    if written.contains([' ', '(', '[']) {
+        return true;
+    }
+    let quote = if written.starts_with('"') { "\"" } else { "" };
+    let is_valid = trial.accepts(error.span, &format!("{quote}{nearest}{quote}"));
+    if !is_valid {
+        error.remove_nearest_name();
+    }
+    is_valid
+}
+
+/// Replaces the list of all requests with those that the protocol supports.
+fn list_supported_requests(error: &mut Diagnostic, protocol: &dyn ProtocolFactory, written: &str) {
+    if error.code == Code::UnknownVariant && !protocol.requests().is_empty() {
+        let known = format!("requests for {}", protocol.name());
+        let names = protocol.requests().iter().map(|kind| kind.name());
+        error.help.clear();
+        *error = error.clone().suggest(written, &known, names);
     }
 }
 
-/// Returns the help for an unknown protocol, workload or check. `meant` are the protocols that the
-/// scenario may name, and `protocol` is the likeliest.
-fn help_with_unknown_section(
-    code: Code,
-    protocol: Option<&dyn ProtocolFactory>,
-    meant: &[&dyn ProtocolFactory],
-) -> Option<String> {
-    let protocol = protocol?;
-    let usual = |text: &str| format!("with {}, write for example `{text}`", protocol.name());
-    match code {
-        Code::UnknownProtocol => {
-            let names: Vec<&str> = meant.iter().map(|protocol| protocol.name()).collect();
-            Some(format!("write {}", names.join(" or ")))
+/// Adds the settings that an unknown field may mean: those beside it, or else those of other sections.
+fn help_with_unknown_field(error: &mut Diagnostic, unknown: &UnknownField<'_>, trial: &Trial<'_>) {
+    let UnknownField { owner, field, protocol, .. } = *unknown;
+    let protocol = protocol.filter(|_| owner.field == "protocol");
+    let step = protocol.and_then(|it| steps::help_with_setting(it, owner, error.span));
+    if let Some(mut guesses) = owner.fields_like(field, trial) {
+        // A field of a fault is no attempt to add another.
+        let fault = unknown.fault().filter(|_| !["do", "when", "faults"].contains(&owner.field));
+        let least = if !guesses.is_empty() || step.is_some() {
+            Match::Name
+        } else if fault.is_some() {
+            Match::WordOfName
+        } else {
+            Match::Variants
+        };
+        let pointers = unknown.pointers(least, trial);
+        let is_flag = field.value.text(owner.text) == "true";
+        if pointers.is_empty() && (guesses.is_empty() && step.is_none() || is_flag) {
+            guesses.extend(fault);
         }
-        Code::UnknownWorkload => Some(usual(protocol.example().workload)),
-        Code::UnknownCheck => Some(usual(protocol.example().checks)),
-        _ => None,
+        guesses.extend(pointers);
+        if guesses.is_empty() {
+            let name = field.name(owner.text);
+            guesses.push(format!("if none of these is meant, remove `{name}` and its value"));
+        }
+        add_guesses(error, guesses);
+    }
+    error.help.extend(step);
+}
+
+/// Returns the innermost value at `offset`.
+fn node_at(root: &SyntaxNode, offset: usize) -> &SyntaxNode {
+    let contains = |node: &&SyntaxNode| (node.span.start..node.span.end).contains(&offset);
+    let mut node = root;
+    while let Some(inner) = node.children().into_iter().find(contains) {
+        node = inner;
+    }
+    node
+}
+
+/// Adds the guesses that follow from a name's meaning. They replace one from its spelling alone.
+fn add_guesses(error: &mut Diagnostic, guesses: impl IntoIterator<Item = String>) {
+    for guess in guesses {
+        error.remove_nearest_name();
+        error.help.push(guess);
     }
 }
 
@@ -243,51 +314,16 @@ impl<'a> TypedValue<'a> {
             && error.message.contains(&format!("`{}`", field.name))
     }
 
-    fn help_with_missing_fields(
-        &self,
-        error: &mut Diagnostic,
-        protocol: Option<&dyn ProtocolFactory>,
-    ) {
-        let Schema::Fields(fields) = self.layout() else { return };
-        let is_missing = |field: &&FieldSchema| self.lacks(field, error);
-        let examples = protocol.filter(|_| self.field.is_empty()).map(ProtocolFactory::example);
-        let with_value = |field: &FieldSchema| {
-            let value = match (field.name, &examples) {
-                ("workload", Some(examples)) => examples.workload.to_owned(),
-                ("checks", Some(examples)) => format!("[{}]", examples.checks),
-                ("protocol", None) if self.field.is_empty() => "TwoPhaseCommit()".to_owned(),
-                ("run", _) if self.field.is_empty() => {
-                    r#"(for: "5s", quiet_tail: "2s")"#.to_owned()
-                }
-                ("when", _) if self.acts_on_a_message() => {
-                    r#"EachMessage(chance: "10%")"#.to_owned()
-                }
-                ("id" | "title" | "name", _) => format!("\"my_{}\"", field.name),
-                _ => example((field.form)(), 0),
-            };
-            format!("{}: {value}", field.name)
-        };
-        let missing: Vec<String> = fields.iter().filter(is_missing).map(with_value).collect();
-        if !missing.is_empty() {
-            error.help = vec![format!("add `{}` between its parentheses", missing.join(", "))];
-        }
-    }
-
-    /// Returns whether this is a fault that a time cannot trigger.
-    fn acts_on_a_message(&self) -> bool {
-        let action = self.node.field(self.text, "do").and_then(|it| it.name(self.text));
-        matches!(action, Some("Lose" | "Delay" | "Duplicate"))
-    }
-
     /// Shows how to write the variants that hold values, which a list of names does not tell.
-    fn help_with_unknown_variant(&self) -> Option<String> {
+    fn help_with_unknown_variant(&self, error: &Diagnostic, trial: &Trial<'_>) -> Option<String> {
         let Schema::Choices(choices) = unwrapped(self.schema) else { return None };
         let name = self.node.name(self.text)?;
-        let nearest = suggest(name, choices.iter().map(|choice| choice.name));
+        let span = self.node.span;
+        let nearest = error.nearest_name();
         if nearest.is_some_and(|near| strsim::damerau_levenshtein(name, near) <= 1) {
             return None;
         }
-        let refitted = self.in_other_variants(choices);
+        let refitted = trial.all(span, &self.in_other_variants(choices));
         if !refitted.is_empty()
             && !refitted.iter().any(|it| nearest.is_some_and(|near| it.starts_with(near)))
         {
@@ -296,53 +332,38 @@ impl<'a> TypedValue<'a> {
         if nearest.is_some() && !names::has_synonym_among(choices, name) {
             return None;
         }
-        if self.node.body.is_none() && choices.iter().any(|choice| choice.name == "Node") {
-            return Some(format!("for a node, write \"{name}\""));
+        // The nearest name may have failed its trial only for lack of the right values.
+        let spelt_alike = suggest(name, choices.iter().map(|choice| choice.name));
+        let spelt_alike =
+            choices.iter().find(|it| nearest.is_none() && Some(it.name) == spelt_alike);
+        if let Some(example) = spelt_alike.and_then(|it| trial.fit(span, &variant_example(it, 0))) {
+            return Some(format!("perhaps {example}"));
         }
-        let described = names::variants_like(choices, name);
+        if self.node.body.is_none()
+            && choices.iter().any(|choice| choice.name == "Node")
+            && let Some(quoted) = trial.fit(span, &format!("\"{name}\""))
+        {
+            return Some(format!("for a node, write {quoted}"));
+        }
+        let alike = names::variants_like(choices, name);
+        let described = trial.all(span, &alike);
+        // The meaning is clear, and another setting has to change too.
+        if let ([], [only]) = (&described[..], &alike[..]) {
+            let reason = trial.reason_against(span, only)?;
+            let variant = only.split('(').next().unwrap_or_default();
+            return Some(format!("that is called `{variant}`, which does not fit yet: {reason}"));
+        }
         // A description also has the words of its opposite, so a few choices are all explained.
         if !described.is_empty() && choices.len() <= EXPLAINED_VARIANTS_MAX {
-            return Some(names::explain_variants(choices));
+            return Some(names::explain_variants(choices, span, trial));
         }
         if !described.is_empty() {
             return Some(format!("perhaps {}", described.join(" or ")));
         }
         let with_values = choices.iter().filter(|it| !matches!(it.holds, Schema::Tuple([])));
-        let examples = with_values.take(VARIANT_EXAMPLES_MAX).map(|it| variant_example(it, 0));
-        let examples: Vec<String> = examples.collect();
+        let examples = with_values.filter_map(|it| trial.fit(span, &variant_example(it, 0)));
+        let examples: Vec<String> = examples.take(VARIANT_EXAMPLES_MAX).collect();
         (!examples.is_empty()).then(|| format!("for example, write {}", examples.join(" or ")))
-    }
-
-    /// Offers the right form for a range, and an example for any other text that is no quantity.
-    fn quantity_help(&self) -> Option<String> {
-        let converted = self.converted();
-        if !converted.is_empty() {
-            return Some(format!("write {}", converted.join(" or ")));
-        }
-        let quantity = match self.layout() {
-            Schema::Tuple([only]) => only().quantity(),
-            layout => layout.quantity(),
-        };
-        Some(format!("write {}, such as {}", quantity?.words().0, quantity?.words().1))
-    }
-
-    /// Returns the help for a value of the wrong type.
-    fn replacement(&self) -> String {
-        let converted = self.converted();
-        if !converted.is_empty() {
-            return format!("write {}", converted.join(" or "));
-        }
-        let Schema::Choices(choices) = unwrapped(self.schema) else {
-            return format!("write it like {}", example(self.schema, 0));
-        };
-        if let Some(variant) = written_variant(choices, self.text, self.node) {
-            let example = variant_example(variant, 0);
-            let own_name = self.node.items().iter().find(|item| item.string(self.text).is_some());
-            let own_name = own_name.map_or(EXAMPLE_TEXT, |item| item.text(self.text));
-            return format!("write it like {}", example.replacen(EXAMPLE_TEXT, own_name, 1));
-        }
-        let examples: Vec<String> = choices.iter().map(|it| variant_example(it, 0)).collect();
-        format!("write one of {}", examples.join(", "))
     }
 
     /// Returns the valid forms of what the user wrote, if its meaning can be guessed.

@@ -5,9 +5,17 @@
 //! ```
 //!
 //! Every case enters invalid input, reads the suggestion from the output and substitutes it for
-//! that input.
+//! that input. `law` and `commands` test the same on mutations of the shipped scenarios.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+mod choices;
+mod commands;
+mod expectations;
+mod law;
+mod mutations;
+mod reader;
+mod screens;
 
 use std::process::{Command, Output};
 

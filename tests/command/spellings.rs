@@ -126,7 +126,7 @@ fn help_of(text: &str) -> String {
 #[test]
 fn a_fault_with_another_usual_name_is_offered_under_ours() {
     for (wrong, right) in [
-        ("Drop", "perhaps Lose"),
+        ("Drop", "that is called `Lose`, which does not fit yet: this fault needs a message"),
         ("FsyncError", "perhaps FailForce("),
         ("TornWrite", "perhaps Crash("),
         ("ClockSkew", "perhaps JumpClock("),
@@ -143,7 +143,9 @@ fn an_unknown_variant_is_offered_as_one_that_can_hold_its_value() {
 #[test]
 fn a_value_is_offered_as_a_list_only_if_it_can_be_an_item() {
     let groups = r#"[["r1", "r2"], ["r3", "r4", "r5"]]"#;
-    assert_contains(&help_of(&replaced(groups, "Rest")), &["write [Rest]"]);
+    assert_contains(&help_of(&replaced("[Progress]", "Progress")), &["write `[Progress]`"]);
+    // One group is no partition.
+    assert_contains(&help_of(&replaced(groups, "Rest")), &[r#"write it like [["r1"], Rest]"#]);
     assert_contains(&help_of(&replaced(groups, "Random")), &["write it like ["]);
 }
 

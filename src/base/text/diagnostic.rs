@@ -146,6 +146,33 @@ impl Diagnostic {
             None => self.help(list),
         }
     }
+
+    /// Returns the name that [`Self::suggest`] has proposed.
+    pub(crate) fn nearest_name(&self) -> Option<&str> {
+        self.help.iter().find_map(|help| Some(split_question(help)?.0))
+    }
+
+    /// Removes the question of [`Self::suggest`], and keeps its list.
+    pub(crate) fn remove_nearest_name(&mut self) {
+        for help in &mut self.help {
+            if let Some((_, list)) = split_question(help) {
+                *help = list.to_owned();
+            }
+        }
+        self.help.retain(|help| !help.is_empty());
+    }
+
+    /// Returns the candidates that [`Self::suggest`] has listed.
+    pub(crate) fn known_names(&self) -> Vec<&str> {
+        let list = self.help.iter().find_map(|help| help.rsplit_once(": "));
+        list.map_or_else(Vec::new, |(_, names)| names.split(", ").collect())
+    }
+}
+
+/// Splits a help that starts with "did you mean" into the name and the rest.
+fn split_question(help: &str) -> Option<(&str, &str)> {
+    let (name, rest) = help.strip_prefix("did you mean `")?.split_once("`?")?;
+    Some((name, rest.trim_start()))
 }
 
 fn span_before_edits(span: Span, edited: &str, written: &str) -> Option<Span> {

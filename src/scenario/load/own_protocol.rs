@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl Loader<'_> {
-    fn protocol_name(&self) -> Option<Span> {
+    pub(super) fn protocol_name(&self) -> Option<Span> {
         self.root.field(self.text, "protocol")?.name
     }
 

@@ -16,11 +16,38 @@ const EXAMPLE_FIELDS_MAX: usize = 4;
 /// Stands for a text in an example.
 pub(super) const EXAMPLE_TEXT: &str = "\"name\"";
 
+/// The smallest partition.
+const GROUPS: &str = "[[\"name\"], Rest]";
+
 /// The variants that make the best example, because they are valid in most places.
 const PREFERRED_VARIANTS: [&str; 2] = ["Any", "Rest"];
 
+/// Returns values of a schema, the best example first. The others serve where a rule excludes it.
+pub(super) fn examples(schema: Schema) -> Vec<String> {
+    let mut all = vec![example(schema, 0)];
+    let others: &[&str] = match unwrapped(schema) {
+        Schema::One(Quantity::Count | Quantity::Amount) => &["1", "0", "100"],
+        Schema::One(Quantity::Duration | Quantity::PointInTime) => {
+            &["\"1s\"", "\"200ms\"", "\"10ms\"", "\"1ms\"", "\"100us\"", "\"5s\"", "\"0s\""]
+        }
+        Schema::One(Quantity::Probability) => &["\"0%\"", "\"100%\""],
+        Schema::One(Quantity::Truth) => &["false"],
+        Schema::Choices(choices) => {
+            all.extend(choices.iter().map(|choice| variant_example(choice, 0)));
+            &[]
+        }
+        Schema::List(item) => {
+            all.extend(examples(item()).iter().skip(1).map(|item| format!("[{item}]")));
+            &[GROUPS, "[]"]
+        }
+        _ => &[],
+    };
+    all.extend(others.iter().copied().map(str::to_owned));
+    all
+}
+
 /// Returns a valid value of a schema.
-pub(super) fn example(schema: Schema, depth: usize) -> String {
+fn example(schema: Schema, depth: usize) -> String {
     let inner = |schema| example(schema, depth + 1);
     match unwrapped(schema) {
         Schema::One(Quantity::Text) => EXAMPLE_TEXT.to_owned(),
@@ -46,10 +73,19 @@ pub(super) fn example(schema: Schema, depth: usize) -> String {
             }
             // The first occurrence of an event is the only one that every run has.
             fields.retain(|field| field.name != "nth");
-            let fields = fields.iter().map(|it| format!("{}: {}", it.name, inner((it.form)())));
+            let fields = fields.iter().map(|field| match field.name {
+                "groups" => format!("groups: {GROUPS}"),
+                // A distribution's floor lies below its other values.
+                "floor" => "floor: \"1ms\"".to_owned(),
+                name => format!("{name}: {}", inner((field.form)())),
+            });
             format!("({})", fields.collect::<Vec<_>>().join(", "))
         }
-        Schema::List(item) => format!("[{}]", inner(item())),
+        Schema::List(item) => match inner(item()) {
+            // The items of a recursive schema have no short example.
+            endless if endless.contains('…') && depth <= 1 => "[]".to_owned(),
+            item => format!("[{item}]"),
+        },
         Schema::Map(item) => format!("{{\"name\": {}}}", inner(item())),
         Schema::Optional(_) | Schema::Within(..) => unreachable!("the schema is unwrapped"),
     }

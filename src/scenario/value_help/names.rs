@@ -10,11 +10,11 @@
 //!
 //! Limits: words match by their first letters, so a synonym is found only if a description has it.
 
-use super::{TypedValue, example, variant_example};
+use super::{TypedValue, examples::examples, trial::Trial, variant_example};
 use crate::{
     base::{
         settings::{FieldSchema, SettingsSchema as Schema, VariantSchema, values::unwrapped},
-        text::{diagnostic::suggest, spellings::implied_variant},
+        text::{diagnostic::suggest, source::Field, spellings::implied_variant},
     },
     engine::sim::runner::ProtocolFactory,
     scenario::prelude::*,
@@ -27,7 +27,14 @@ const STEM_LENGTH: usize = 5;
 const GUESSES_MAX: usize = 3;
 
 /// Words that people use in names, each with the one that descriptions use.
-const SYNONYMS: [(&str, &str); 14] = [
+const SYNONYMS: [(&str, &str); 21] = [
+    ("lag", "latency"),
+    ("decline", "reject"),
+    ("deny", "reject"),
+    ("fail", "reject"),
+    ("lost", "loss"),
+    ("skew", "offset"),
+    ("users", "clients"),
     ("count", "number"),
     ("delay", "latency"),
     ("drop", "loss"),
@@ -118,25 +125,39 @@ pub(super) fn has_synonym_among(choices: &[VariantSchema], name: &str) -> bool {
 }
 
 /// Lists each variant, as it is written and with its meaning.
-pub(super) fn explain_variants(choices: &[VariantSchema]) -> String {
+pub(super) fn explain_variants(choices: &[VariantSchema], span: Span, trial: &Trial<'_>) -> String {
     let explain = |choice: &VariantSchema| {
-        format!("`{}` ({})", variant_example(choice, 0), first_sentence(choice.meaning))
+        let example = trial.fit(span, &variant_example(choice, 0))?;
+        Some(format!("`{example}` ({})", first_sentence(choice.meaning)))
     };
-    choices.iter().map(explain).collect::<Vec<_>>().join("; ")
+    choices.iter().filter_map(explain).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns how many words of a name such as `failure_rate` or `ClockSkew` a description has.
-fn shared_words(description: &str, name: &str) -> usize {
-    let stem = |word: &str| word.chars().take(STEM_LENGTH).collect::<String>().to_lowercase();
+pub(super) fn shared_words(description: &str, name: &str) -> usize {
     let is_described = |word: &str| {
         let mut words = description.split(|letter: char| !letter.is_alphanumeric());
         words.any(|described| stem(described).starts_with(&stem(word)))
     };
     let is_shared = |word: &String| {
-        let mut synonyms = SYNONYMS.iter().filter(|(known, _)| word.eq_ignore_ascii_case(known));
-        word.len() > 2 && (is_described(word) || synonyms.any(|(_, synonym)| is_described(synonym)))
+        let mut synonyms = SYNONYMS.iter().filter(|(known, _)| stem(word) == stem(known));
+        is_described(word) || synonyms.any(|(_, synonym)| is_described(synonym))
     };
-    name.split('_').flat_map(words_of).filter(is_shared).count()
+    long_words(name).filter(is_shared).count()
+}
+
+/// Returns whether a description has every word of a name.
+pub(super) fn describes_all(description: &str, name: &str) -> bool {
+    let shared = shared_words(description, name);
+    0 < shared && shared == long_words(name).count()
+}
+
+fn long_words(name: &str) -> impl Iterator<Item = String> {
+    name.split('_').flat_map(words_of).filter(|word| word.len() > 2)
+}
+
+fn stem(word: &str) -> String {
+    word.chars().take(STEM_LENGTH).collect::<String>().to_lowercase()
 }
 
 fn mentions(description: &str, name: &str) -> bool {
@@ -159,16 +180,16 @@ fn variant_named(field: &FieldSchema, name: &str) -> Option<String> {
     named.map(|choice| variant_example(choice, 0))
 }
 
-/// Returns a value of a field. If the user wrote `true`, it is not the one that turns it off.
-fn example_of(field: &FieldSchema, written: &str) -> String {
-    let schema = (field.form)();
-    let turned_on = match unwrapped(schema) {
-        Schema::Choices(choices) if written == "true" => {
-            choices.iter().find(|choice| !matches!(choice.name, "Off" | "Never"))
-        }
-        _ => None,
-    };
-    turned_on.map_or_else(|| example(schema, 0), |choice| variant_example(choice, 0))
+/// Returns values of a field. If the user wrote `true`, none of them turns it off.
+fn examples_of(field: &FieldSchema, written: &str) -> Vec<String> {
+    let mut values = examples((field.form)());
+    values.retain(|value| written != "true" || !matches!(value.as_str(), "Off" | "Never"));
+    values
+}
+
+/// Returns the span of a field's name and value.
+fn whole(field: &Field) -> Span {
+    Span { start: field.name.start, end: field.value.span.end }
 }
 
 pub(super) fn first_sentence(description: &str) -> String {
@@ -179,7 +200,11 @@ pub(super) fn first_sentence(description: &str) -> String {
 impl TypedValue<'_> {
     /// Returns the known field that was meant, if the struct lacks only one, as the error `missing`
     /// says, and only one unknown field could be it.
-    pub(super) fn renamed_field(&self, missing: &Diagnostic) -> Option<(Span, String)> {
+    pub(super) fn renamed_field(
+        &self,
+        missing: &Diagnostic,
+        trial: &Trial<'_>,
+    ) -> Option<(Span, String)> {
         let Schema::Fields(known) = self.layout() else { return None };
         let is_known = |name: &str| known.iter().any(|field| field.name == name);
         let is_stray = |name: &str| !is_known(name) && self.inner_owner(name).is_none();
@@ -188,7 +213,8 @@ impl TypedValue<'_> {
         let lacking: Vec<_> = known.iter().filter(|it| self.lacks(it, missing)).collect();
         let ([written], [field]) = (&unknown[..], &lacking[..]) else { return None };
         let value = self.fitted(&written.value, field)?;
-        Some((written.name, format!("write `{}: {value}` in its place", field.name)))
+        let renamed = trial.fit(whole(written), &format!("{}: {value}", field.name))?;
+        Some((written.name, format!("write `{renamed}` in its place")))
     }
 
     /// Returns the name of a value directly inside this one that lacks a field called `name`.
@@ -200,16 +226,14 @@ impl TypedValue<'_> {
         self.children().into_iter().filter(is_owner).find_map(|child| child.node.name(self.text))
     }
 
-    /// Returns a line of help for each field that the unknown one at `span` could mean.
-    pub(super) fn help_with_unknown_field(&self, span: Span) -> Vec<String> {
-        let Schema::Fields(known) = self.layout() else { return Vec::new() };
-        let Some(written) = self.node.fields().iter().find(|field| field.name == span) else {
-            return Vec::new();
-        };
+    /// Returns a line of help for each field of this value that an unknown one could mean, or `None` if
+    /// it is only misspelt.
+    pub(super) fn fields_like(&self, written: &Field, trial: &Trial<'_>) -> Option<Vec<String>> {
+        let Schema::Fields(known) = self.layout() else { return None };
         let name = written.name(self.text);
         if let Some(owner) = self.inner_owner(name) {
             let value = written.value.text(self.text);
-            return vec![format!("move `{name}: {value}` into `{owner}(…)`")];
+            return Some(vec![format!("move `{name}: {value}` into `{owner}(…)`")]);
         }
 
         let is_slip = |near: &&str| !has_other_word(name, near);
@@ -221,7 +245,7 @@ impl TypedValue<'_> {
         // A slip of the pen needs no more help than the right spelling.
         let is_nearest = |field: &&FieldSchema| Some(field.name) == nearest;
         if nearest.is_some() && guesses.is_empty() || guesses.iter().any(is_nearest) {
-            return Vec::new();
+            return None;
         }
         let fits = |field: &&FieldSchema| self.fitted(&written.value, field).is_some();
         let is_named = |field: &&FieldSchema| mentions(field.name, name);
@@ -234,9 +258,6 @@ impl TypedValue<'_> {
         if guesses.len() > 1 {
             guesses = best(guesses, |field| words_described_by(field, name));
         }
-        if guesses.is_empty() {
-            return vec![format!("if none of these is meant, remove `{name}` and its value")];
-        }
 
         let describe = |field: &&FieldSchema| {
             // In `group_commit: true` the name says more than the value, unlike in `write_quorum: 2`.
@@ -245,10 +266,22 @@ impl TypedValue<'_> {
                 true => fitted,
                 false => variant_named(field, name).or(fitted),
             };
-            let value = value.unwrap_or_else(|| example_of(field, written.value.text(self.text)));
-            format!("perhaps `{}: {value}` ({})", field.name, first_sentence(field.meaning))
+            let values = value.into_iter().chain(examples_of(field, written.value.text(self.text)));
+            let candidates: Vec<String> =
+                values.map(|it| format!("{}: {it}", field.name)).collect();
+            let guess = trial.first(whole(written), &candidates)?;
+            Some(format!("perhaps `{guess}` ({})", first_sentence(field.meaning)))
         };
-        guesses.iter().take(GUESSES_MAX).map(describe).collect()
+        Some(guesses.iter().filter_map(describe).take(GUESSES_MAX).collect())
+    }
+
+    /// Returns what the user wrote in `node`, and each form of it that `field` may take.
+    pub(super) fn conversions(&self, node: &SyntaxNode, field: &FieldSchema) -> Vec<String> {
+        let value = TypedValue { text: self.text, field: field.name, node, schema: (field.form)() };
+        let mut all = vec![value.written().to_owned()];
+        all.extend(value.converted());
+        all.retain(|it| !it.contains('\n'));
+        all
     }
 
     /// Returns what the user wrote in `node` as a value of `field`, if it can be one.
