@@ -313,7 +313,10 @@ impl Resolver<'_> {
         let mut group_of = vec![u8::MAX; nodes + usize::from(self.clients)];
         if !(2..=200).contains(&groups.len()) {
             let message = "a partition needs at least two groups";
-            let help = "add `Rest` to the list, for the nodes that are in no other group";
+            let help = match groups {
+                [] | [Group::Rest] => "list the nodes on one side, and then `Rest` for the others",
+                _ => "add `Rest` to the list, for the nodes that are in no other group",
+            };
             let error =
                 Diagnostic::error(Code::BadSetting, self.field_span(node, "groups"), message);
             self.errors.push(error.label("here").help(help));
