@@ -212,7 +212,7 @@ fn validate_mean(mean: Duration, floor: Duration) -> Result<(), String> {
     }
     Err(format!(
         "the mean of Exponential includes its floor and lies above it, and {mean} is not above \
-         {floor}; for no spread at all write Fixed"
+         {floor}; for no spread at all write Fixed(\"{mean}\")"
     ))
 }
 

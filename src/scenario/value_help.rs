@@ -323,7 +323,13 @@ impl<'a> TypedValue<'a> {
         if nearest.is_some_and(|near| strsim::damerau_levenshtein(name, near) <= 1) {
             return None;
         }
-        let refitted = trial.all(span, &self.in_other_variants(choices));
+        // The name that is spelt most alike may have failed its trial only for its values.
+        let spelt_alike = suggest(name, choices.iter().map(|choice| choice.name));
+        let corrected =
+            choices.iter().filter(|it| nearest.is_none() && Some(it.name) == spelt_alike);
+        let mut candidates: Vec<String> = corrected.map(|it| variant_example(it, 0)).collect();
+        candidates.extend(self.in_other_variants(choices));
+        let refitted = trial.all(span, &candidates);
         if !refitted.is_empty()
             && !refitted.iter().any(|it| nearest.is_some_and(|near| it.starts_with(near)))
         {
@@ -331,13 +337,6 @@ impl<'a> TypedValue<'a> {
         }
         if nearest.is_some() && !names::has_synonym_among(choices, name) {
             return None;
-        }
-        // The nearest name may have failed its trial only for lack of the right values.
-        let spelt_alike = suggest(name, choices.iter().map(|choice| choice.name));
-        let spelt_alike =
-            choices.iter().find(|it| nearest.is_none() && Some(it.name) == spelt_alike);
-        if let Some(example) = spelt_alike.and_then(|it| trial.fit(span, &variant_example(it, 0))) {
-            return Some(format!("perhaps {example}"));
         }
         if self.node.body.is_none()
             && choices.iter().any(|choice| choice.name == "Node")

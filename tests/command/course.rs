@@ -213,7 +213,7 @@ fn verify_reports_a_scenario_error_with_its_line_number() {
     assert_eq!(code, Some(2));
     assert!(stdout.contains("refused"), "{stdout}");
     assert!(stderr.contains("01_two_phase_blocking/scenario.ron:8:"), "{stderr}");
-    assert!(stderr.contains("did you mean `Before`?"), "{stderr}");
+    assert!(stderr.contains("perhaps Before(event: "), "{stderr}");
 }
 
 #[test]

@@ -75,7 +75,8 @@ fn a_failure_names_the_conflicting_reads_and_only_the_unmet_conditions() {
     assert_contains(&output, &[conflict, "`read_repair: Off` (the default)"]);
     assert!(!output.contains("`order: "), "no replica has ignored a write: {output}");
     assert!(!output.contains("`w: ") && !output.contains("overlap"), "{output}");
-    assert_eq!(output.matches("linearizable").count(), 1, "{output}");
+    let (verdict, _) = output.split_once("advice").unwrap();
+    assert_eq!(verdict.matches("linearizable").count(), 1, "{output}");
     assert!(output.ends_with("run       s@1\nnext      splitbrain shrink s@1\n"), "{output}");
 }
 

@@ -134,7 +134,7 @@ impl WarningCollector<'_> {
     fn check_clients(&mut self, clients: &Clients, total_timeout: Duration) {
         if clients.retry == Retry::Never {
             let reason = "clients send one request without `retry`; write `retry: Immediate`, or \
-                          `Fixed` or `Exponential` with a pause";
+                 `retry: Fixed(\"100ms\")` for a pause";
             self.warn("clients.timeout", reason);
             self.warn("clients.attempts_max", reason);
         } else if clients.attempts_max == 1 {

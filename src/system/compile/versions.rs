@@ -40,7 +40,7 @@ impl Compiler<'_> {
         let Some(deploy) = &service.deploy else {
             if let Some(index) = service.handlers.iter().position(|it| it.version.is_some()) {
                 let span = place.field("handlers").item(index).field("version").span();
-                let help = "give the service `deploy: (at: \"2s\")`, or remove `version`";
+                let help = "give the service `deploy: (at: \"2s\")`, or remove `version` from each handler";
                 self.error(
                     span,
                     "a handler has a `version`, but its service has no `deploy`",

@@ -127,7 +127,8 @@ impl Suggestion<'_> {
 
     /// Returns the file after the paste. There are several if the prose leaves the place open, and
     /// none if this reader cannot find the place.
-    pub(super) fn paste(&self, text: &str, at: Span) -> Vec<Pasted> {
+    pub(super) fn paste(&self, text: &str, diagnostic: &Diagnostic) -> Vec<Pasted> {
+        let at = diagnostic.span;
         let Ok(tree) = SyntaxTree::parse(text) else { return vec![paste(text, at, self.text)] };
         let around = values_around(&tree.root, at);
         let value = around[0];
@@ -135,6 +136,9 @@ impl Suggestion<'_> {
         let whole_field = named_field.map(|it| Span { start: at.start, end: it.value.span.end });
         let is_word = self.text.chars().all(|it| it.is_alphanumeric() || "_.-".contains(it));
 
+        if self.lead == "remove " && self.tail.starts_with(" from each ") {
+            return vec![without_all(text, &tree.root, self.text)];
+        }
         if self.lead == "remove " {
             let mut fields = around.iter().flat_map(|node| node.fields());
             let Some(field) = fields.find(|it| it.name(text) == self.text) else { return vec![] };
@@ -176,6 +180,14 @@ impl Suggestion<'_> {
         if self.lead == "add " {
             let list = around.iter().find(|node| matches!(node.kind, SyntaxKind::List(_)));
             return list.and_then(|list| insert(text, list, self.text)).into_iter().collect();
+        }
+        if let SyntaxKind::Map(entries) = &value.kind {
+            let is_named = |key: &str| diagnostic.message.contains(&format!("`{key}`"));
+            if let Some((_, entry)) =
+                entries.iter().find(|(key, _)| key.string(text).is_some_and(is_named))
+            {
+                return vec![paste(text, entry.span, self.text)];
+            }
         }
         let is_inside_text = value.kind == SyntaxKind::Scalar && value.span != at;
         vec![paste(text, if is_inside_text { at } else { value.span }, self.text)]
@@ -227,6 +239,21 @@ fn values_around(root: &SyntaxNode, span: Span) -> Vec<&SyntaxNode> {
         around.insert(0, inner);
     }
     around
+}
+
+/// Removes every field of a name. Spaces take their place, which keeps the positions.
+fn without_all(text: &str, root: &SyntaxNode, name: &str) -> Pasted {
+    let mut result = text.to_owned();
+    let mut nodes = vec![root];
+    while let Some(node) = nodes.pop() {
+        for field in node.fields().iter().filter(|field| field.name(text) == name) {
+            let span =
+                with_comma(text, Span { start: field.name.start, end: field.value.span.end });
+            result = replaced(&result, span, &" ".repeat(span.end - span.start));
+        }
+        nodes.extend(node.children());
+    }
+    Pasted { text: result, span: Span { start: 0, end: 0 } }
 }
 
 fn paste(text: &str, span: Span, new: &str) -> Pasted {
