@@ -95,6 +95,7 @@ pub(super) fn add(
         if sections.help(error, trial) {
             continue;
         }
+        point_at_misspelt_name(error, text, root);
         let node = node_at(root, error.span.start);
         let is_whole_value = error.span == node.span || error.span == node.anchor();
         // The schema may end at a value around the one with the error.
@@ -138,6 +139,20 @@ pub(super) fn add(
         if is_choice && is_service && name == Some("SagaOrchestration") {
             error.help.push(OWN_SERVICES.to_owned());
         }
+    }
+}
+
+/// Narrows an error that marks a whole value to the name in it which "did you mean" would replace.
+fn point_at_misspelt_name(error: &mut Diagnostic, text: &str, root: &SyntaxNode) {
+    let node = node_at(root, error.span.start);
+    if error.nearest_name().is_none() || error.span != node.span {
+        return;
+    }
+    let is_quoted = |name: &str| error.message.ends_with(&format!("`{name}`"));
+    if let Some(name) =
+        node.children().into_iter().find(|it| it.string(text).is_some_and(is_quoted))
+    {
+        error.span = name.span;
     }
 }
 
