@@ -630,10 +630,13 @@ impl Loader<'_> {
             let message = "`..` needs at least one named property beside it";
             let example = listed().next().unwrap_or("…");
             let help = format!(
-                "write `ViolatesAll([\"{example}\", \"..\"])` to expect this violation and allow others"
+                "write `ViolatesAll([\"{example}\", \"..\"])`, for example, to expect one violation and \
+                 allow others"
             );
-            let found = Diagnostic::error(Code::BadSetting, node.anchor(), message).help(help);
-            self.errors.push(found);
+            let unknown = "if you do not know the property, run the scenario without this field: \
+                           the output names it";
+            let found = Diagnostic::error(Code::BadSetting, node.anchor(), message);
+            self.errors.push(found.help(unknown).help(help));
         }
         for property in scenario.expect.violations() {
             let owner = self.registry.checks().iter().find(|entry| covers(entry, property));

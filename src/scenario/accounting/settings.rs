@@ -87,8 +87,9 @@ impl WarningCollector<'_> {
             fault.r#do
             && !may_have_raw_files(protocol)
         {
+            let reason = "this protocol has no raw files; `keeps` says what survives of its log";
             for field in ["sectors", "names"] {
-                self.warn(&format!("{path}.{field}"), "this protocol has no raw files");
+                self.warn(&format!("{path}.{field}"), reason);
             }
         }
     }
