@@ -267,7 +267,7 @@ fn interrupted_work(node: NodeId, crash: &TraceEntry, before: &[TraceEntry]) -> 
                 break;
             }
             TraceKind::Step if is_recent && down.last_step.is_none() => {
-                down.last_step = Some(entry.label)
+                down.last_step = Some(entry.label);
             }
             TraceKind::Durable | TraceKind::Synced => disk_idle = true,
             TraceKind::Force | TraceKind::Sync if !disk_idle && down.forcing.is_none() => {

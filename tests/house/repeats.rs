@@ -27,7 +27,7 @@ pub(crate) fn state_once(page: &str) -> String {
     while let Some(line) = lines.next() {
         writer.write_line(line);
         if line.starts_with('#') {
-            writer.section = line.trim_matches(['#', ' ', '`']).to_owned();
+            line.trim_matches(['#', ' ', '`']).clone_into(&mut writer.section);
         } else if line == "```text" {
             let block: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
             writer.write_block(&block);

@@ -139,8 +139,8 @@ impl Resolver<'_> {
                 self.errors.push(error.label("never fires").help("write `nth: First(2)`"));
             }
         }
-        if let Some(pair) = numbers.windows(2).find(|pair| pair[0] == pair[1]) {
-            let message = format!("occurrence {} is listed twice: remove one", pair[0]);
+        if let Some([twice, _]) = numbers.windows(2).find(|pair| pair[0] == pair[1]) {
+            let message = format!("occurrence {twice} is listed twice: remove one");
             self.error(Code::BadSetting, span, message);
         }
         numbers

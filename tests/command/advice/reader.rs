@@ -67,7 +67,7 @@ pub(super) fn suggestions(diagnostic: &Diagnostic) -> Vec<Suggestion<'_>> {
             }
         }
     }
-    all.retain(|it| it.is_about_the_file());
+    all.retain(Suggestion::is_about_the_file);
     all
 }
 
