@@ -166,8 +166,8 @@ fn describe_shared_fact(catalog: &Catalog, fact: Fact) -> String {
         Fact::Decided(txn, Decision::Abort) => format!("decided abort on {txn}"),
         Fact::Declined(txn) => format!("voted no on {txn} without a sync"),
         Fact::TimedOut(txn) => format!("timed out on {txn}"),
-        Fact::RestsOn(txn, nodes) if nodes.len() == 1 => format!("counted 1 yes vote for {txn}"),
-        Fact::RestsOn(txn, nodes) => format!("counted {} yes votes for {txn}", nodes.len()),
+        Fact::RestsOn(txn, nodes) if nodes.len() == 1 => format!("needed 1 yes vote for {txn}"),
+        Fact::RestsOn(txn, nodes) => format!("needed {} yes votes for {txn}", nodes.len()),
         Fact::Remembers(txn) => format!("stored a record of {txn} that it must later discard"),
         Fact::Forgot(txn) => format!("discarded its record of {txn}"),
         Fact::Stages { txn, key, before, after } => {

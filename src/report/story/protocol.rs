@@ -21,7 +21,7 @@ use crate::{
             ProtocolGraph,
             responses::Responses,
             subjects::{Subject, changed_key},
-            turns::Statement,
+            turns::{Statement, omitted},
         },
         trace::{index_of, requests_at},
     },
@@ -162,7 +162,7 @@ impl<'a> ProtocolSlice<'a> {
         // A recovery reads the page cache, which can hold data that a failed sync has dropped.
         let is_booting = turns.input(event).is_some_and(|input| input.kind == TraceKind::Boot);
         let (predicate, is_sync) = match statement.fact {
-            Fact::Synced(record) if is_booting => {
+            Fact::Synced(record) if is_booting || may_have_skipped_sync(run, statement) => {
                 (format!("treated its log as synced up to record {record}"), false)
             }
             fact => (
@@ -406,4 +406,14 @@ impl<'a> ProtocolSlice<'a> {
         let predicate = format!("restarted without its {state}record \"{fact}\"");
         Some(Step::of_node(run, statement.node, boot.at, &predicate).in_event(boot.event))
     }
+}
+
+/// Returns whether a node has stated a fact just as it omitted a step, and no sync ended then.
+fn may_have_skipped_sync(run: &Run, statement: &Statement<'_>) -> bool {
+    let is_own = |entry: &&TraceEntry| entry.who == statement.node.into();
+    let earlier = &run.entries[..run.entries.partition_point(|entry| entry.at <= statement.at)];
+    let now = earlier.iter().rev().take_while(|entry| entry.at == statement.at);
+    let has_synced =
+        now.filter(is_own).any(|it| matches!(it.kind, TraceKind::Synced | TraceKind::Durable));
+    !has_synced && omitted(run).any(|skip| skip.at == statement.at && is_own(&skip))
 }

@@ -148,10 +148,24 @@ fn a_synced_record_has_the_mark_of_a_sync() {
 
 #[test]
 fn a_restart_that_crashes_before_it_has_read_its_files_has_replayed_nothing() {
-    let again = r#"faults[+1]=(id: "again", when: Inside(event: Boot, nth: 2, effects: 1),
-                               do: Crash(node: Actor, down: "20ms"))"#;
-    let sets = ["protocol.acknowledge=EachCommit", HOLDS, again];
-    let screen = report("unfinished_replay", "wal/first_failure", &sets).screen;
-    assert!(!screen.contains("0.100s   p restarted, and replayed"), "{screen}");
-    assert_contains(&screen, &["0.120s p restarted, and replayed record 1"]);
+    let story = |test: &str, effects: u32| {
+        let again = format!(
+            r#"faults[+1]=(id: "again", when: Inside(event: Boot, nth: 2, effects: {effects}),
+                           do: Crash(node: Actor, down: "20ms"))"#
+        );
+        let workload = r#"workload=Registers(think: "20ms", until: "300ms")"#;
+        let sets = ["protocol=Wal()", "patience=100ms", workload, HOLDS, &again];
+        report(test, "wal/first_failure", &sets).screen
+    };
+    let replay = "0.100s   p restarted, and replayed";
+    assert!(story("finished_replay", 99).contains(replay));
+    assert!(!story("unfinished_replay", 1).contains(replay));
+}
+
+#[test]
+fn an_omitted_sync_is_not_told_as_a_sync() {
+    let sets = ["protocol=Wal()", r#"ablate=["ForceBeforeAcknowledge"]"#];
+    let screen = report("omitted_sync", "wal/first_failure", &sets).screen;
+    assert_contains(&screen, &["p treated its log as synced up to record 1"]);
+    assert!(!screen.contains("p synced"), "{screen}");
 }
