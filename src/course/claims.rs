@@ -22,6 +22,7 @@ use crate::{
         time::Duration,
     },
     checkers::Verdict,
+    engine::faults::WrittenRule,
     scenario::plan::Plan,
     study::{
         estimate::Samples,
@@ -142,7 +143,7 @@ pub(super) fn resolve_claim(
             (name, ClaimKind::Exercised(property(name)?, fraction(*seeds)))
         }
         Claim::Effect { rule, seeds } => {
-            let index = plan.setup.rules.iter().position(|known| known.id == *rule);
+            let index = WrittenRule::all(&plan.setup.rules).position(|it| it.first().id == *rule);
             let index = index.ok_or_else(|| unknown(Code::BadSetting, "fault rule", rule))?;
             (rule, ClaimKind::Effect(index, fraction(*seeds)))
         }

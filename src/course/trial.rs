@@ -25,6 +25,7 @@ use crate::{
         },
     },
     engine::sim::runner::StopReason,
+    scenario::run::RuleReport,
     scenario::{
         load::{LoadError, edit, load},
         plan::{Plan, Runner},
@@ -251,7 +252,8 @@ impl Worker<'_> {
         if checked.end.outcome == StopReason::LimitReached {
             return Err(runner.limit_reason());
         }
-        let effects: Vec<u64> = runner.rules().iter().map(|rule| rule.counts.effects).collect();
+        let rules = RuleReport::merge_parts(&runner.rules());
+        let effects: Vec<u64> = rules.iter().map(|rule| rule.counts.effects).collect();
         let simulation = runner.simulation();
         let run_data = (simulation.counters(), simulation.history());
         let run = Observations::of(&variation.plan.catalog, run_data, &checked, watch);

@@ -435,6 +435,14 @@ impl Account {
         self.gaps.push(Gap { help: Vec::from_iter(help), ..gap });
     }
 
+    /// Adds a fault that missed one of its occurrences or nodes in every seed of a sweep.
+    pub(crate) fn add_partly_injected_fault(&mut self, id: &str) {
+        let message = format!("the fault `{id}` was injected only in part in every seed");
+        let help = "select fewer occurrences or nodes; a single run names one that is missing";
+        let gap = Gap::new(Severity::Inconclusive, GapKind::Fault, None, message);
+        self.gaps.push(Gap { help: vec![help.to_owned()], ..gap });
+    }
+
     /// Adds a fault that had no effect in any seed of a sweep.
     pub(crate) fn add_idle_fault(&mut self, id: &str, injections: u64) {
         let outcome = if injections == 0 { "was injected" } else { "had an effect" };

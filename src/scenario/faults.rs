@@ -44,8 +44,9 @@ pub enum FaultSpec {
     /// handler exactly where it fires, and `At` crashes at exactly that time. With a random time
     /// (`Times`, `Poisson`), half of the crashes occur between the effects of the node's next
     /// handler, because effects share a timestamp and no time falls between them; `cut: Boundary`
-    /// turns this off, and so does a crash of several nodes. At equal times, faults come before disk completions, and those before
-    /// deliveries, timers and clients, so a crash at the time of an arrival loses the message.
+    /// turns this off, and so does a crash of several nodes. At equal times, faults come before disk
+    /// completions, and those before deliveries, timers and clients, so a crash at the time of an
+    /// arrival loses the message.
     Crash {
         /// The node to crash.
         node: TargetNode as Targets,

@@ -215,8 +215,8 @@ crate::settings! {
         pub order: Order,
         /// Links between clients and nodes; by default like the other links, but without loss.
         pub client: Option<ClientLinks>,
-        /// Overrides for links between nodes. Where entries overlap, their settings combine: those of an
-        /// entry for a single link take precedence, and otherwise those of the later entry.
+        /// Overrides for links between nodes. Where entries overlap, their settings combine. Names take
+        /// precedence over lists and roles, those over `All`, and otherwise the later entry does.
         pub links: Vec<LinkOverride>,
         /// Latency overrides for individual message types, on all links.
         pub labels: Vec<LabelOverride>,

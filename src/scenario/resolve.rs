@@ -256,13 +256,20 @@ impl Resolver<'_> {
                     .suggest(name, "nodes", names);
             self.errors.push(match self.catalog.nodes_of(name) {
                 Some(nodes) => diagnostic.help(self.role_help(name, &nodes)),
-                None if matches!(name, "All" | "Any") => {
+                None if matches!(name, "All" | "Any") && self.takes_all(name, node) => {
                     diagnostic.help(format!("write it without quotes: {name}"))
                 }
                 None => diagnostic,
             });
         }
         found
+    }
+
+    /// Returns whether a name is the whole value of a field that also takes `All` and `Any`.
+    fn takes_all(&self, name: &str, node: &SyntaxNode) -> bool {
+        let mut values =
+            ["node", "peer", "from", "to"].into_iter().filter_map(|it| node.field(self.text, it));
+        values.any(|value| value.string(self.text) == Some(name))
     }
 
     /// Returns the help text for a role name used where a node name is required.

@@ -20,11 +20,7 @@ use crate::base::{
     settings::{Described, Quantity, SettingsSchema},
     text::plural::join_with_and,
 };
-use serde::{
-    Deserialize, Deserializer,
-    de::{SeqAccess, Visitor, value::SeqAccessDeserializer},
-};
-use std::fmt;
+use serde::Deserialize;
 
 crate::settings! {
     /// The nodes that a fault affects.
@@ -151,7 +147,7 @@ impl From<Side> for Group {
 }
 
 /// The nodes from which `AnyOf` draws one: `"replica"` or `["r1", "r2"]`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize)]
 pub(crate) enum Candidates {
     Role(String),
     Nodes(Vec<String>),
@@ -160,29 +156,5 @@ pub(crate) enum Candidates {
 impl Described for Candidates {
     fn form() -> SettingsSchema {
         SettingsSchema::One(Quantity::Text)
-    }
-}
-
-impl<'de> Deserialize<'de> for Candidates {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(CandidatesVisitor)
-    }
-}
-
-struct CandidatesVisitor;
-
-impl<'de> Visitor<'de> for CandidatesVisitor {
-    type Value = Candidates;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a role in quotes, or a list of nodes")
-    }
-
-    fn visit_str<E>(self, role: &str) -> Result<Candidates, E> {
-        Ok(Candidates::Role(role.to_owned()))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, names: A) -> Result<Candidates, A::Error> {
-        Vec::deserialize(SeqAccessDeserializer::new(names)).map(Candidates::Nodes)
     }
 }

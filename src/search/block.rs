@@ -22,6 +22,7 @@
 //! real server, where a rerun costs several runs, the same holds for all failures.
 
 use super::{
+    floors::WHOLE,
     nondeterminism::{self, LIKELY_CAUSES, ReportHasher},
     repetition::warn_unless_failure_repeats,
     sweep_stats::NONDETERMINISM,
@@ -32,6 +33,7 @@ use crate::{
     blueprint::server::with_fresh_copies,
     engine::{
         api::program::FAILURE_PREFIX,
+        faults::RuleCounts,
         observe::tally::Tally,
         sim::{
             cancel::{CANCELLED_MESSAGE, has_stopped},
@@ -270,6 +272,11 @@ impl<'p> Worker<'p> {
         let counts = self.primary.simulation().rules();
         for rule in WrittenRule::all(&self.plan.setup.rules) {
             stats.record_rule(&rule.first().id, rule.total(&counts));
+            if rule.may_fire_in_part() {
+                let fired = u64::from(counts[rule.indexes.clone()].iter().all(|it| 0 < it.fired));
+                let whole = RuleCounts { armed: 1, fired, ..RuleCounts::default() };
+                stats.record_rule(&format!("{}{WHOLE}", rule.first().id), whole);
+            }
         }
     }
 

@@ -28,6 +28,9 @@ pub use super::compat::floors::*;
 /// The suffix of a floor that needs one injection of a fault rule, with or without an effect, in
 /// any sweep of at least its number of seeds.
 const INJECTED: &str = ":injected";
+/// The suffix of the statistics that count the seeds in which a rule fired at all of its occurrences
+/// and nodes. Only a rule that selects several has them.
+pub(super) const WHOLE: &str = ":whole";
 /// The suffix of a floor that only marks a `Sometimes` rule, for which a header has no field.
 const SOMETIMES: &str = ":sometimes";
 
@@ -85,6 +88,9 @@ impl CoverageFloor {
         if plan.expect.violations().is_empty() {
             let rules = WrittenRule::all(plan.setup.written_rules()).map(|rule| rule.first());
             floors.extend(rules.filter_map(|rule| Self::of_fault(plan, rule)));
+            let rules = WrittenRule::all(plan.setup.written_rules());
+            let rules = rules.filter(WrittenRule::may_fire_in_part);
+            floors.extend(rules.map(|rule| floor(format!("{}{WHOLE}{INJECTED}", rule.first().id))));
             floors.extend(super::exemptions::floors(plan));
         }
         floors

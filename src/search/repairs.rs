@@ -10,7 +10,7 @@ use crate::{
     checkers::{rules, support::selection::short_name},
     engine::faults::{CrashMode, FaultAction, FaultBudget, FaultCondition, FaultRule},
     scenario::accounting::Account,
-    search::prelude::*,
+    search::{floors::WHOLE, prelude::*},
 };
 
 pub(super) fn add(
@@ -19,6 +19,12 @@ pub(super) fn add(
     (header, stats): (&SweepHeader, &SweepStats),
 ) {
     for (id, counts) in uninjected_faults(header, stats) {
+        if let Some(id) = id.strip_suffix(WHOLE) {
+            if stats.rules.get(id).is_some_and(|rule| 0 < rule.fired) {
+                account.add_partly_injected_fault(id);
+            }
+            continue;
+        }
         let rule = plan.setup.rules.iter().find(|rule| rule.id == id);
         let help = rule.and_then(|rule| fault_repair(plan, rule, counts.refused > 0));
         account.add_uninjected_fault(id, help);

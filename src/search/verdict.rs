@@ -15,6 +15,7 @@ use super::{
     exemptions::Exemptions,
     fingerprint::PANIC,
     floors::CoverageFloor,
+    floors::WHOLE,
     sweep::{SweepHeader, SweepResult, SweepStopReason},
     sweep_stats::{NONDETERMINISM, RuleStats, SweepStats},
 };
@@ -308,6 +309,13 @@ pub(super) fn uninjected_faults<'h>(
 
 fn uninjected_fault(header: &SweepHeader, stats: &SweepStats) -> Option<String> {
     let (id, counts) = uninjected_faults(header, stats).next()?;
+    if let Some(id) = id.strip_suffix(WHOLE) {
+        return Some(format!(
+            "the fault `{id}` fired at all of its occurrences and nodes in none of {}: this sweep \
+             proves nothing about the others",
+            plural(stats.seeds, "seed")
+        ));
+    }
     let reason = if counts.refused > 0 { ", because the `budget` skipped it" } else { "" };
     Some(format!(
         "the fault `{id}` was injected in none of {}{reason}: this sweep proves nothing about it",

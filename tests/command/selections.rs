@@ -114,6 +114,14 @@ fn links_groups_and_message_filters_take_a_name_a_list_a_role_or_all() {
                 r#"(from: "c", to: "p1", loss: "20%", latency: "9ms"), (to: "p2", latency: "9ms")"#,
             ),
         ),
+        (
+            links(r#"(from: "c", to: Role("participant"), distance: "0ms"), (distance: "9ms")"#),
+            links(r#"(from: Role("participant"), distance: "9ms")"#),
+        ),
+        (
+            fault(r#"Pause(node: AnyOf(Role("participant")), for: "200ms")"#),
+            fault(r#"Pause(node: AnyOf(["p1", "p2"]), for: "200ms")"#),
+        ),
         (lose(r#"to: Role("participant")"#), lose(r#"from: "c""#)),
         (lose(r#"from: ["p1", "p2"], to: All"#), lose(r#"to: "c""#)),
         (
@@ -204,7 +212,7 @@ fn every_command_refers_to_the_rule_as_it_is_written() {
 }
 
 #[test]
-fn a_rule_that_fires_at_only_some_of_its_occurrences_or_nodes_gets_a_warning() {
+fn a_rule_that_fires_at_only_some_of_its_occurrences_or_nodes_proves_nothing() {
     let folder = Folder::new("selections_in_part");
     for (selection, missing) in [
         ("nth: [1, 5000]", "occurrence 5000 of its event"),
@@ -214,6 +222,8 @@ fn a_rule_that_fires_at_only_some_of_its_occurrences_or_nodes_gets_a_warning() {
         folder.write("s.ron", &scenario(TWO_PHASE_COMMIT, &faults(&[rule])));
         let warning = format!("the fault `f0` was injected only in part: there was no {missing}");
         assert_contains(&folder.expect(0, &["run", "s.ron"]), &[&warning]);
+        let sweep = folder.expect(3, &["sweep", "s.ron", "-n", "3"]);
+        assert_contains(&sweep, &["`f0` fired at all of its occurrences and nodes in none of 3"]);
     }
 }
 
@@ -229,6 +239,7 @@ fn a_wrong_selection_gets_one_error_at_its_position() {
         (crash("AnyOf([])"), "[]", "the list names no node"),
         (crash(r#"Role("voter")"#), r#""voter""#, "no role is called `voter`"),
         (crash("Every"), "Every", "`node` cannot be `Every`"),
+        (crash(r#"AnyOf(Pair("p1", "p2"))"#), "Pair", "cannot be `Pair`"),
         (lose("First(0)"), "First(0)", "`nth` has no occurrence"),
         (lose("[0, 1]"), "[0, 1]", "events are counted from 1"),
         (lose("[2, 2]"), "[2, 2]", "occurrence 2 is listed twice"),

@@ -28,6 +28,7 @@ pub(crate) fn implied_variant(
     let candidates: &[&'static str] = match node.string(text) {
         // `"Any"` is a variant in quotes by mistake, and not the name of a node.
         Some(content) if variants.contains(&content) => &[],
+        Some(_) if variants == ["Role", "Nodes"] => &["Role"],
         Some(_) => &["Fixed", "Node"],
         None if is_whole_number(text, node) => &["Exactly"],
         None if matches!(node.kind, SyntaxKind::List(_)) => &["Nodes", "Each"],

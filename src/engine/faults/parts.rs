@@ -70,6 +70,11 @@ impl<'a> WrittenRule<'a> {
         &self.parts[0]
     }
 
+    /// Returns whether its parts wait for different events, so that some may never fire.
+    pub(crate) fn may_fire_in_part(&self) -> bool {
+        self.parts.iter().any(|part| !have_same_trigger(self.first(), part))
+    }
+
     /// Adds up the counts of its parts. `counts` has those of all the engine's rules.
     pub(crate) fn total(&self, counts: &[RuleCounts]) -> RuleCounts {
         let mut total = RuleCounts::default();

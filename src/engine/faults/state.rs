@@ -195,7 +195,8 @@ impl FaultState {
     }
 
     /// Returns whether the budget has refused the current injection, if another rule of the volley has
-    /// already had its turn.
+    /// already had its turn. Between injections, all rules of a volley have the same counts, so a
+    /// rule with one more is ahead, and the count that it has gained is the decision.
     pub(super) fn is_volley_refused(&self, rule: u16) -> Option<bool> {
         let own = self.rule(rule).counts;
         let mut others = self.volley(rule).map(|other| self.rule(other).counts);

@@ -3,16 +3,16 @@
 //! An entry with a mistake is reported and skipped, so that one load reports all mistakes.
 
 use crate::{
-    base::sampler::Sampler,
+    base::{order::Order as _, sampler::Sampler},
     engine::network::{Endpoint, Link},
     scenario::{
         model::Scenario,
         prelude::*,
         resolve::{Resolver, compile, fixed},
-        selection::{EXPANSION_MAX, link_end},
+        selection::{EXPANSION_MAX, NodeGroup, link_end},
     },
 };
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 /// Builds the client link: a fault-free copy of `link`, with its own latency and loss if given.
 pub(super) fn client_link(
@@ -38,7 +38,7 @@ pub(super) fn client_link(
 pub(super) struct LinkOverride {
     latency: Option<Sampler>,
     loss: Option<Probability>,
-    distance: Duration,
+    distance: Option<Duration>,
 }
 
 impl LinkOverride {
@@ -46,7 +46,7 @@ impl LinkOverride {
         Link {
             latency: self.latency.clone().unwrap_or_else(|| default.latency.clone()),
             loss: self.loss.unwrap_or(default.loss),
-            distance: self.distance,
+            distance: self.distance.unwrap_or_default(),
             ..default.clone()
         }
     }
@@ -57,7 +57,7 @@ impl LinkOverride {
         Self {
             latency: self.latency.or(other.latency),
             loss: self.loss.or(other.loss),
-            distance: if self.distance.is_zero() { other.distance } else { self.distance },
+            distance: self.distance.or(other.distance),
         }
     }
 }
@@ -72,54 +72,70 @@ pub(super) fn link_overrides(
     let network = root.field(text, "network");
     let list = network.and_then(|network| network.field(text, "links"));
     let nodes = list.map_or(&[][..], |list| list.items());
-    let mut single = Vec::new();
-    let mut selected = BTreeMap::new();
+    let mut entries = Vec::new();
     for (link, node) in scenario.network.links.iter().zip(nodes) {
-        let senders = nodes_at(resolver, node, "from", &link.from);
-        let receivers = nodes_at(resolver, node, "to", &link.to);
-        let change = match link.latency.as_ref().map(compile).transpose() {
-            Ok(latency) => LinkOverride { latency, loss: link.loss, distance: link.distance },
-            Err(reason) => {
-                resolver.error(Code::InconsistentLaw, node.anchor(), reason);
-                continue;
+        let from = LinkEnd::resolve(resolver, node, "from", &link.from);
+        let to = LinkEnd::resolve(resolver, node, "to", &link.to);
+        let distance = node.field(text, "distance").map(|_| link.distance);
+        match link.latency.as_ref().map(compile).transpose() {
+            Ok(latency) => {
+                entries.push((from, to, LinkOverride { latency, loss: link.loss, distance }, node));
             }
-        };
-        if let ([from], [to]) = (&senders[..], &receivers[..]) {
-            single.push(((Endpoint::from(*from), Endpoint::from(*to)), change));
-        } else if EXPANSION_MAX < selected.len().max(senders.len() * receivers.len()) {
+            Err(reason) => resolver.error(Code::InconsistentLaw, node.anchor(), reason),
+        }
+    }
+    // The sort is stable, so of equally wide entries the later one is applied later.
+    entries.order_by_key(|(from, to, ..)| Reverse(from.width + to.width));
+
+    let mut selected = BTreeMap::new();
+    let mut links = Vec::new();
+    for (from, to, change, node) in entries {
+        if let (0, 0, [from], [to]) = (from.width, to.width, &from.nodes[..], &to.nodes[..]) {
+            let ends = (Endpoint::from(*from), Endpoint::from(*to));
+            links.push((ends, change.or(selected.remove(&ends))));
+        } else if EXPANSION_MAX < selected.len().max(from.nodes.len() * to.nodes.len()) {
             let message = format!("`links` selects more than {EXPANSION_MAX} links");
             let error = Diagnostic::error(Code::OutOfRange, node.anchor(), message);
             let help = "select fewer, and give the most common settings in `network` itself";
             resolver.errors.push(error.label("too many").help(help));
         } else {
-            for from in senders {
-                for to in receivers.iter().filter(|to| **to != from) {
-                    let ends = (Endpoint::from(from), Endpoint::from(*to));
-                    let earlier = selected.remove(&ends);
-                    selected.insert(ends, change.clone().or(earlier));
+            for sender in from.nodes {
+                for receiver in to.nodes.iter().filter(|receiver| **receiver != sender) {
+                    let ends = (Endpoint::from(sender), Endpoint::from(*receiver));
+                    let wider = selected.remove(&ends);
+                    selected.insert(ends, change.clone().or(wider));
                 }
             }
         }
-    }
-
-    let mut links = Vec::new();
-    for (ends, change) in single {
-        links.push((ends, change.or(selected.remove(&ends))));
     }
     links.extend(selected);
     links
 }
 
-/// Resolves one end of a link. `name` is its value if that is a single name.
-fn nodes_at(
-    resolver: &mut Resolver<'_>,
-    link: &SyntaxNode,
-    end: &'static str,
-    name: &str,
-) -> Vec<NodeId> {
-    match link_end(resolver.text, link, end) {
-        Some(group) => resolver.node_group(&group, link),
-        None => Vec::from_iter(resolver.node(name, link)),
+/// The senders or the receivers of an entry of `network.links`.
+struct LinkEnd {
+    nodes: Vec<NodeId>,
+    /// 0 for a name, 1 for a list or a role, and 2 for all nodes.
+    width: u8,
+}
+
+impl LinkEnd {
+    /// `name` is the field's value if that is a name in quotes.
+    fn resolve(
+        resolver: &mut Resolver<'_>,
+        link: &SyntaxNode,
+        end: &'static str,
+        name: &str,
+    ) -> Self {
+        let Some(group) = link_end(resolver.text, link, end) else {
+            return Self { nodes: Vec::from_iter(resolver.node(name, link)), width: 0 };
+        };
+        let width = match group {
+            NodeGroup::Node(_) => 0,
+            NodeGroup::Nodes(_) | NodeGroup::Role(_) => 1,
+            NodeGroup::All | NodeGroup::Any | NodeGroup::Rest => 2,
+        };
+        Self { nodes: resolver.node_group(&group, link), width }
     }
 }
 

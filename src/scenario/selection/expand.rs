@@ -62,6 +62,12 @@ impl Resolver<'_> {
         parts = multiply(parts, &occurrences, |part, nth| *event_of(part).1 = *nth);
         parts = multiply(parts, &nodes, |part, node| event_of(part).0.nodes = vec![*node]);
         parts = multiply(parts, &peers, |part, peer| event_of(part).0.peers = vec![*peer]);
+        if !nodes.is_empty() && 1 < peers.len() || 1 < nodes.len() && !peers.is_empty() {
+            parts.retain_mut(|part| {
+                let (filter, _) = event_of(part);
+                filter.nodes != filter.peers
+            });
+        }
         multiply(parts, &targets, |part, target| {
             let own = part.what.drawn_params().target;
             *own.expect("a fault with `node` has a target") = target.clone();

@@ -14,7 +14,8 @@ use crate::{
         order::Order as _,
         text::{
             decode::{Omissions, decode_field, decode_omitting},
-            spellings::{PARTITION, is_whole_number},
+            source::SyntaxKind,
+            spellings::PARTITION,
         },
     },
     scenario::{
@@ -214,7 +215,7 @@ impl<'t> FieldReader<'t> {
             };
             selection.nodes = self.read_unless_name(when, node).flatten();
             selection.peers = self.read_unless_name(when, peer).flatten();
-            if when.field(text, "nth").is_some_and(|nth| !is_whole_number(text, nth)) {
+            if when.field(text, "nth").is_some_and(|nth| nth.kind != SyntaxKind::Scalar) {
                 selection.occurrences = self.read(when, "nth");
             }
             let is_several = |group: &NodeGroup| group.single().is_none();

@@ -229,6 +229,7 @@ fn format_service(plan: &Plan) -> Option<String> {
 
 /// Counts the scenario's fault rules, which the matrix ignores: (random, scripted).
 pub(super) fn ignored_rule_counts(plan: &Plan) -> (usize, usize) {
-    let random = plan.setup.rules.iter().filter(|rule| rule.when.is_random()).count();
-    (random, plan.setup.rules.len() - random)
+    let rules = || WrittenRule::all(&plan.setup.rules);
+    let random = rules().filter(|rule| rule.first().when.is_random()).count();
+    (random, rules().count() - random)
 }

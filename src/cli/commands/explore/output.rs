@@ -34,6 +34,7 @@ use crate::{
             shell::{set_flags, shell_path},
         },
     },
+    engine::faults::WrittenRule,
     engine::{
         events::invariants::InvariantKind,
         faults::{CrashMode, FaultAction, FaultRule},
@@ -225,7 +226,7 @@ impl ExplorationView<'_> {
         let overrides = setup.links.iter().map(|(_, link)| link);
         let mut links = [&setup.link, &setup.client_link].into_iter().chain(overrides);
         let mut parts = Vec::new();
-        let faults = setup.rules.iter().filter(|rule| !sets_clock(rule)).count();
+        let faults = WrittenRule::all(&setup.rules).filter(|it| !sets_clock(it.first())).count();
         if faults > 0 {
             parts.push(format!("the times and counts of the scenario's faults ({faults})"));
         }
