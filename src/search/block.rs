@@ -22,7 +22,7 @@
 //! real server, where a rerun costs several runs, the same holds for all failures.
 
 use super::{
-    floors::WHOLE,
+    floors::whole_key,
     nondeterminism::{self, LIKELY_CAUSES, ReportHasher},
     repetition::warn_unless_failure_repeats,
     sweep_stats::NONDETERMINISM,
@@ -275,7 +275,7 @@ impl<'p> Worker<'p> {
             if rule.may_fire_in_part() {
                 let fired = u64::from(counts[rule.indexes.clone()].iter().all(|it| 0 < it.fired));
                 let whole = RuleCounts { armed: 1, fired, ..RuleCounts::default() };
-                stats.record_rule(&format!("{}{WHOLE}", rule.first().id), whole);
+                stats.record_rule(&whole_key(&rule.first().id), whole);
             }
         }
     }

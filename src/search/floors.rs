@@ -30,7 +30,7 @@ pub use super::compat::floors::*;
 const INJECTED: &str = ":injected";
 /// The suffix of the statistics that count the seeds in which a rule fired at all of its occurrences
 /// and nodes. Only a rule that selects several has them.
-pub(super) const WHOLE: &str = ":whole";
+const WHOLE: &str = ":whole";
 /// The suffix of a floor that only marks a `Sometimes` rule, for which a header has no field.
 const SOMETIMES: &str = ":sometimes";
 
@@ -90,7 +90,7 @@ impl CoverageFloor {
             floors.extend(rules.filter_map(|rule| Self::of_fault(plan, rule)));
             let rules = WrittenRule::all(plan.setup.written_rules());
             let rules = rules.filter(WrittenRule::may_fire_in_part);
-            floors.extend(rules.map(|rule| floor(format!("{}{WHOLE}{INJECTED}", rule.first().id))));
+            floors.extend(rules.map(|rule| floor(whole_key(&rule.first().id) + INJECTED)));
             floors.extend(super::exemptions::floors(plan));
         }
         floors
@@ -127,6 +127,16 @@ impl CoverageFloor {
         let property = stats.properties.get(name).map(|property| property.exercised);
         property.or_else(|| stats.rules.get(name).map(|rule| rule.effective))
     }
+}
+
+/// Returns the key of the statistics that count the seeds in which all parts of a rule fired.
+pub(super) fn whole_key(id: &str) -> String {
+    format!("{id}{WHOLE}")
+}
+
+/// Returns the rule's id, if this is such a key.
+pub(super) fn rule_of_whole_key(key: &str) -> Option<&str> {
+    key.strip_suffix(WHOLE)
 }
 
 /// Returns the size from which a sweep must inject a fault, or `None` if it may never occur.

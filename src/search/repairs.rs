@@ -10,7 +10,7 @@ use crate::{
     checkers::{rules, support::selection::short_name},
     engine::faults::{CrashMode, FaultAction, FaultBudget, FaultCondition, FaultRule},
     scenario::accounting::Account,
-    search::{floors::WHOLE, prelude::*},
+    search::{floors::rule_of_whole_key, prelude::*},
 };
 
 pub(super) fn add(
@@ -19,7 +19,7 @@ pub(super) fn add(
     (header, stats): (&SweepHeader, &SweepStats),
 ) {
     for (id, counts) in uninjected_faults(header, stats) {
-        if let Some(id) = id.strip_suffix(WHOLE) {
+        if let Some(id) = rule_of_whole_key(id) {
             if stats.rules.get(id).is_some_and(|rule| 0 < rule.fired) {
                 account.add_partly_injected_fault(id);
             }

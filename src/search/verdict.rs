@@ -15,7 +15,7 @@ use super::{
     exemptions::Exemptions,
     fingerprint::PANIC,
     floors::CoverageFloor,
-    floors::WHOLE,
+    floors::rule_of_whole_key,
     sweep::{SweepHeader, SweepResult, SweepStopReason},
     sweep_stats::{NONDETERMINISM, RuleStats, SweepStats},
 };
@@ -309,7 +309,7 @@ pub(super) fn uninjected_faults<'h>(
 
 fn uninjected_fault(header: &SweepHeader, stats: &SweepStats) -> Option<String> {
     let (id, counts) = uninjected_faults(header, stats).next()?;
-    if let Some(id) = id.strip_suffix(WHOLE) {
+    if let Some(id) = rule_of_whole_key(id) {
         return Some(format!(
             "the fault `{id}` fired at all of its occurrences and nodes in none of {}: this sweep \
              proves nothing about the others",
