@@ -181,10 +181,13 @@ impl Blueprint {
         }
         let mut possible: Vec<&str> = possible.iter().map(|text| text.as_str()).collect();
         possible.order();
+        let span = position_of(text.as_str(), within, scenario);
+        // SQL has texts in single quotes, and RON in double ones.
+        let quote = if span.of(scenario) == format!("\"{text}\"") { '"' } else { '\'' };
         let listed: Vec<String> =
-            possible.iter().take(LISTED_MAX).map(|text| format!("'{text}'")).collect();
+            possible.iter().take(LISTED_MAX).map(|text| format!("{quote}{text}{quote}")).collect();
         let help = match suggest(text.as_str(), possible.iter().copied()) {
-            Some(near) => Some(format!("did you mean '{near}'?")),
+            Some(near) => Some(format!("did you mean {quote}{near}{quote}?")),
             None if possible.is_empty() => None,
             None if LISTED_MAX < possible.len() => {
                 Some(format!("it can be {}, …", listed.join(", ")))
@@ -192,7 +195,6 @@ impl Blueprint {
             None => Some(format!("it can be {}", listed.join(", "))),
         };
         let message = format!("nothing in this system can set `{name}` to '{text}'");
-        let span = position_of(text.as_str(), within, scenario);
         let mut warning = Diagnostic::warning(Code::BadSetting, span, message).label("never equal");
         warning.help.extend(help);
         Some(warning.help(or_intended("correct the text here or where it is written", owner)))

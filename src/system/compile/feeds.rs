@@ -172,7 +172,8 @@ impl Compiler<'_> {
         if has_preset && !services.entry(service).has("consumer") {
             let message =
                 format!("`{service}` reads from Kafka without the defaults of a Kafka client");
-            let help = "add `consumer: (preset: Kafka)` or `(preset: Librdkafka)`, or `consumer: ()` to keep ours";
+            let help = "add `consumer: (preset: Kafka)` or `consumer: (preset: Librdkafka)`, or \
+                        `consumer: ()` to keep ours";
             let warning = Diagnostic::warning(Code::BadSetting, span, message)
                 .label("loses no event")
                 .help(help);

@@ -173,6 +173,10 @@ impl Suggestion<'_> {
             if let Some(whole) = whole_field {
                 return vec![paste(text, whole, self.text)];
             }
+            // A field for an entry of a map, such as a service, goes into its settings.
+            if let Some(entry) = entry_with_key(&around, at) {
+                return self.set(text, entry).into_iter().collect();
+            }
             let owner = around.iter().find(|node| node.field(text, name).is_some());
             let places = owner.map_or(around.clone(), |owner| vec![owner]);
             return places.iter().filter_map(|place| self.set(text, place)).collect();
@@ -239,6 +243,16 @@ fn values_around(root: &SyntaxNode, span: Span) -> Vec<&SyntaxNode> {
         around.insert(0, inner);
     }
     around
+}
+
+/// Returns the value of the entry whose key is at `span`, if that value has fields.
+fn entry_with_key<'n>(around: &[&'n SyntaxNode], span: Span) -> Option<&'n SyntaxNode> {
+    let mut maps = around.iter().filter_map(|node| match &node.kind {
+        SyntaxKind::Map(entries) => Some(entries),
+        _ => None,
+    });
+    let (_, value) = maps.next()?.iter().find(|(key, _)| key.span == span)?;
+    (!value.fields().is_empty()).then_some(value)
 }
 
 /// Removes every field of a name. Spaces take their place, which keeps the positions.
