@@ -338,10 +338,10 @@ impl<'a> TypedValue<'a> {
         if nearest.is_some_and(|near| strsim::damerau_levenshtein(name, near) <= 1) {
             return None;
         }
-        // The name that is spelt most alike may have failed its trial only for its values.
-        let spelt_alike = suggest(name, choices.iter().map(|choice| choice.name));
+        // The closest spelling may have failed its trial only for its values.
+        let closest_spelling = suggest(name, choices.iter().map(|choice| choice.name));
         let corrected =
-            choices.iter().filter(|it| nearest.is_none() && Some(it.name) == spelt_alike);
+            choices.iter().filter(|it| nearest.is_none() && Some(it.name) == closest_spelling);
         let mut candidates: Vec<String> = corrected.map(|it| variant_example(it, 0)).collect();
         candidates.extend(self.in_other_variants(choices));
         let refitted = trial.all(span, &candidates);
@@ -359,10 +359,10 @@ impl<'a> TypedValue<'a> {
         {
             return Some(format!("for a node, write {quoted}"));
         }
-        let alike = names::variants_like(choices, name);
-        let described = trial.all(span, &alike);
+        let similar = names::variants_like(choices, name);
+        let described = trial.all(span, &similar);
         // The meaning is clear, and another setting has to change too.
-        if let ([], [only]) = (&described[..], &alike[..]) {
+        if let ([], [only]) = (&described[..], &similar[..]) {
             let reason = trial.reason_against(span, only)?;
             let variant = only.split('(').next().unwrap_or_default();
             return Some(format!("that is called `{variant}`, which does not fit yet: {reason}"));

@@ -128,7 +128,7 @@ fn choose(
 ) -> Option<(usize, Option<Hit>, Occasion)> {
     let course = |index: usize| Course::of(&run.history[index], &all[index]);
     let hits = all.iter().enumerate().flat_map(|(index, work)| finder.hits(index, work));
-    // Noise hits many requests alike, so it is told for one that has more to show.
+    // Noise hits many requests, so it is told for one that has more to show.
     let rank = |hit: &Hit| {
         let course = (hit.origin == Origin::Noise).then(|| course(hit.request));
         (hit.origin, hit.recovery, course, *hit)

@@ -91,7 +91,8 @@ impl Tally {
                     places.iter().map(|it| objection(registry, it, diagnostic, &before)).collect();
                 if let Some(objections) = objections {
                     let Suggestion { lead, text, .. } = suggestion;
-                    let (case, message) = (mutation.describe(), &diagnostic.message);
+                    let case = mutation.describe();
+                    let message = &diagnostic.message;
                     let failure = format!("{case} ¦ {message} ¦ {lead}{text} ¦ {}", objections[0]);
                     tally.failures.push(failure.replace('\n', " "));
                 }
