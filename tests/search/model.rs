@@ -298,7 +298,7 @@ fn a_test_for_a_text_that_nothing_writes_gets_a_warning_with_the_near_match() {
         r#""driven":"#,
         r#""calm": Never(event: (name: "api.accept.failed", where: {"reason": Is("conflcit")})), "driven":"#,
     )];
-    assert_warning(&reason, &["line 23", "did you mean \"conflict\""], "rules.calm");
+    assert_warning(&reason, &["line 23", r#"did you mean \"conflict\""#], "rules.calm");
 }
 
 #[test]

@@ -101,7 +101,7 @@ fn read_text(prose: &str) -> Option<(&str, &str)> {
             '"' => is_in_string = !is_in_string,
             _ if is_in_string => {}
             '(' | '[' | '{' => depth += 1,
-            ' ' | ',' | ';' | ')' if depth == 0 => return Some(prose.split_at(index)),
+            ' ' | ',' | ';' | '?' | ')' if depth == 0 => return Some(prose.split_at(index)),
             ')' | ']' | '}' => depth -= 1,
             _ => {}
         }
