@@ -255,6 +255,7 @@ corrections! {
         SourceLocationsUnhashed,
     }
 
+    // Release 0a82f008 writes this version, so it gains no correction.
     version 6 {
         // The disk
 

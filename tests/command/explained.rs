@@ -369,7 +369,7 @@ fn explain_searches_the_book_and_prints_its_sections() {
     );
 }
 
-/// The pages of the releases up to b89f7f42, from `git ls-tree`. The summary and the generated pages
+/// The pages of the releases up to 0a82f008, from `git ls-tree`. The summary and the generated pages
 /// (the reference and the exercises) are omitted, because `explain` does not print them.
 const RELEASED_PAGES: &str = "
     application_stack applications beside_others chaos checkers compatibility course/how_to_work
@@ -384,7 +384,8 @@ const RELEASED_PAGES: &str = "
     protocols/wal pytest python_nodes python_services race_fixture reading_a_timeline
     reference/keyed_tables reports rules rust_libraries scenarios stories studies
     system/cheat_sheet system/components system/queues system/races system/server system/sql
-    system/tutorial system/views textbook labs/write_ahead_log protocol_reference storage_engines";
+    system/tutorial system/views textbook labs/write_ahead_log protocol_reference storage_engines
+    file_systems published_bugs recipes upgrading";
 
 #[test]
 fn explain_finds_every_released_page() {

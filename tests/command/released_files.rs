@@ -1,4 +1,4 @@
-//! Released shards, quarantines, exports, checkpoints and findings are read with the same results.
+//! Released shards, quarantines, exports, checkpoints, guards and findings keep their results.
 //!
 //! The files are in `tests/released/COMMIT`, and are never regenerated. The quarantine and the
 //! checkpoint of 3c5fa986 also stand for d3be1a48, which has the same fingerprints and writes the same
@@ -28,6 +28,7 @@ fn a_released_shard_merges_with_a_new_one_into_the_result_of_the_whole_sweep() {
     assert_shard_merges("3c5fa986");
     assert_shard_merges("d3be1a48");
     assert_shard_merges("b89f7f42");
+    assert_shard_merges("0a82f008");
 }
 
 #[test]
@@ -152,6 +153,79 @@ fn a_released_checkpoint_finds_a_violation_but_passes_only_without_the_other_rec
     call(0, &format!("{resume} --leave-out receivers,sessions"));
 
     call(1, "explore flawed.ron --crashes 1 --checkpoint flawed.checkpoint");
+}
+
+/// Release 0a82f008 saved the search after 20 states, with what it covers.
+#[test]
+fn a_released_checkpoint_of_format_3_resumes_and_reaches_the_states_of_a_new_search() {
+    let folder = Folder::new("checkpoint_of_coverage").with_released("0a82f008/checkpoint");
+    let explore = "explore register.ron --operations 2 --firings 0";
+    let resume = format!("{explore} --checkpoint register.checkpoint -f json");
+
+    let (stdout, stderr) = folder.call(0, &resume.split(' ').collect::<Vec<_>>());
+
+    assert!(stderr.contains("resuming from") && !stderr.contains("restarting"), "{stderr}");
+    let resumed = &serde_json::from_str::<Value>(&stdout).unwrap()[0];
+    assert_eq!(resumed["end"], "exhausted");
+    assert_eq!(resumed["distinct"], results(&folder, 0, explore)[0]["distinct"]);
+}
+
+#[test]
+fn a_released_guard_fails_with_its_bug_and_passes_after_the_repair() {
+    let folder = Folder::new("guard").with_released("0a82f008/guards");
+
+    let (stdout, _) = folder.call(1, &["sweep", "lost_decision.ron", "-n", "2"]);
+    assert!(stdout.contains("atomic_commit.agreement"), "{stdout}");
+
+    folder.call(0, &["sweep", "lost_decision.ron", "-n", "2", "--set", "ablate=[]"]);
+}
+
+/// Each driver has one thread and a planted bug. Its recording has kills and power failures.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod engine {
+    use super::{Folder, Value};
+    use std::{fs, process::Command};
+
+    fn assert_replays(folder: &Folder, recording: &str, program: &str) {
+        let (stdout, _) =
+            folder.call(0, &["replay", recording, "-f", "jsonl", "--program", program]);
+        assert_eq!(serde_json::from_str::<Value>(&stdout).unwrap()["same"], true, "{stdout}");
+    }
+
+    /// Sweeps a guard, which must exit with `code`. Returns its output.
+    fn sweep(folder: &Folder, code: i32, guard: &str, program: &str) -> String {
+        folder.call(code, &["sweep", guard, "-n", "3", "--program", program]).0
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn the_released_recording_and_guard_of_a_driver_in_c_keep_their_results() {
+        let folder = Folder::new("engine_in_c").with_released("0a82f008/engine");
+        let mut compiler = Command::new("cc");
+        compiler.current_dir(folder.path()).args(["-o", "journal", "journal.c"]);
+        assert!(compiler.status().unwrap().success());
+
+        assert_replays(&folder, "journal.run", "./journal");
+
+        let screen = sweep(&folder, 1, "journal_guard.ron", "./journal");
+        assert!(screen.contains("stable_recovery"), "{screen}");
+        sweep(&folder, 0, "journal_guard.ron", "./journal repaired");
+    }
+
+    #[test]
+    #[ignore = "slow, and needs Python"]
+    fn the_released_recording_and_guard_of_a_driver_in_python_keep_their_results() {
+        let folder = Folder::new("engine_in_python").with_released("0a82f008/engine");
+
+        assert_replays(&folder, "store.run", "python3 store.py");
+
+        let screen = sweep(&folder, 1, "store_guard.ron", "python3 store.py");
+        assert!(screen.contains("crash_consistency"), "{screen}");
+
+        let driver = fs::read_to_string(folder.path().join("store.py")).unwrap();
+        folder.write("store.py", &driver.replace("# self.file.truncate", "self.file.truncate"));
+        sweep(&folder, 0, "store_guard.ron", "python3 store.py");
+    }
 }
 
 /// `race --output` wrote `finding.ron`, and `finding.run` is the release's recording of it.

@@ -26,7 +26,7 @@ struct Release {
     failure: &'static str,
 }
 
-const RELEASES: [Release; 4] = [
+const RELEASES: [Release; 5] = [
     Release {
         folder: "runs",
         schema: "splitbrain.run/1",
@@ -55,6 +55,14 @@ const RELEASES: [Release; 4] = [
         folder: "b89f7f42/runs",
         schema: "splitbrain.run/2",
         version: 5,
+        recordings: 3,
+        shrunk_scenarios: 2,
+        failure: "torn_log",
+    },
+    Release {
+        folder: "0a82f008/runs",
+        schema: "splitbrain.run/2",
+        version: 6,
         recordings: 3,
         shrunk_scenarios: 2,
         failure: "torn_log",
@@ -101,6 +109,10 @@ impl Folder {
             fs::copy(entry.path(), self.0.join(entry.file_name())).unwrap();
         }
         self
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
     }
 
     pub(crate) fn write(&self, name: &str, text: &str) {
