@@ -21,7 +21,7 @@ RELEASED = ROOT / "tests/released"
 OTHER_SDK = "imported an SDK other than the released copy"
 
 
-@pytest.fixture(scope="module", params=["3c5fa986", "d3be1a48", "b89f7f42"])
+@pytest.fixture(scope="module", params=["3c5fa986", "d3be1a48", "b89f7f42", "0a82f008"])
 def release(request):
     """Returns the folder of a release. A test that only some releases have names them."""
     return RELEASED / request.param
@@ -110,6 +110,9 @@ def use_sdk(released, packages, sdk):
         ("b89f7f42", "shop.run", "sim.py"),
         ("b89f7f42", "tasks.run", "tasks.py"),
         ("b89f7f42", "locks.run", "locks.py"),
+        ("0a82f008", "shop.run", "sim.py"),
+        ("0a82f008", "tasks.run", "tasks.py"),
+        ("0a82f008", "locks.run", "locks.py"),
     ],
     indirect=["release"],
 )
@@ -147,7 +150,7 @@ def test_the_starter_finds_no_sdk_without_its_own(released):
     assert OTHER_SDK in released("run", "shop.ron", program="sim.py", code=None)
 
 
-@pytest.mark.parametrize("release", ["d3be1a48", "b89f7f42"], indirect=True)
+@pytest.mark.parametrize("release", ["d3be1a48", "b89f7f42", "0a82f008"], indirect=True)
 @pytest.mark.parametrize("sdk", ["released", "repository"])
 @pytest.mark.parametrize(
     ("option", "phrases"),
