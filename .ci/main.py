@@ -1,121 +1,159 @@
-"""The commands that `.ci/run` calls to select and run tests."""
+"""The commands `long` and `release` of `.ci/run`, and two steps of its short checks."""
 
-import math
+import hashlib
 import os
+import re
+import shlex
+import signal
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
+from datetime import datetime, timezone
+from pathlib import Path
 
-import changed
-import rust_tests
+import catalog
 import soak
-from tables import ROOT, CheckError, part_names, parts_by_test_prefix, refuse
+from catalog import TARGET, CheckError, matching, require_matches
+from jobs import SECONDS_MAX, Job, Outcome, Runner, in_order
+
+LONG_MINUTES = 40
+NEW_SEEDS_MINUTES_MIN = 5
+
+NO_MATCH = "these filters match no test of this command"
 
 
-def run_tests(profile: str, tests: Sequence[str]) -> bool:
-    """Runs all of these tests even if one fails, and returns whether they passed."""
-    results = [subprocess.run(one, cwd=ROOT) for one in rust_tests.commands(profile, tests)]
-    return not any(result.returncode for result in results)
+def git(*arguments: str) -> str:
+    return subprocess.check_output(["git", *arguments], text=True).strip()
 
 
-def build(parts: Sequence[str]) -> bool:
-    rust_tests.build(rust_tests.programs_of_parts(parts))
-    return True
+def selected(names: Sequence[str], filters: Sequence[str]) -> set[str]:
+    return set(matching(names, filters) if filters else names)
 
 
-def run_part(part: str) -> bool:
-    os.environ["SPLITBRAIN_AMOUNT"] = "full"
-    return run_tests(rust_tests.OPTIMIZED, rust_tests.tests_of_part(part))
+def summarize(outcomes: Sequence[Outcome]) -> bool:
+    """Prints the most expensive jobs and the failures, and returns whether all jobs passed."""
+    minutes = sum(outcome.cpu_seconds for outcome in outcomes) / 60
+    print(f"\nThe most expensive tests, of {minutes:.1f} minutes of CPU time in all:")
+    for outcome in sorted(outcomes, key=lambda outcome: -outcome.cpu_seconds)[:10]:
+        print(f"{outcome.cpu_seconds:10.1f} s  {outcome.job}")
+    failed = [outcome.job for outcome in outcomes if not outcome.has_passed]
+    for job in failed:
+        print(f"FAILED {shlex.join(job.command())}")
+    print(f"{len(outcomes) - len(failed)} passed, {len(failed)} failed")
+    return not failed
 
 
-def run_prefix(prefix: str) -> bool:
-    """Runs the tests whose names start with `prefix`, whichever part they are in."""
-    program = rust_tests.program_of(prefix)
-    listed = rust_tests.list_tests(rust_tests.OPTIMIZED, program)
-    tests = [test for test in listed if test.startswith(prefix)]
-    if not tests:
-        raise CheckError(f"no test starts with {prefix}; correct it in .ci/run")
-    return run_tests(rust_tests.OPTIMIZED, tests)
+def long_minutes(filters: Sequence[str]) -> int:
+    text = os.environ.get("SPLITBRAIN_MINUTES", "0" if filters else str(LONG_MINUTES))
+    if not text.isdecimal():
+        raise CheckError(f"SPLITBRAIN_MINUTES is {text!r}; set it to a whole number")
+    return int(text)
 
 
-def run_interpreted() -> bool:
+def long(filters: Sequence[str], executables: dict[str, str]) -> bool:
+    """Runs the tests on their fixed seeds, then the regressions, and then the soak."""
+    deadline = time.monotonic() + 60 * long_minutes(filters)
+    tests = catalog.tests(executables)
+    fixed = {name: Job(name) for name in catalog.suites(tests)["long"]}
+    fixed |= {f"regressions/{job.test}@{job.first_seed}": job for job in soak.regressions(tests)}
+    groups = soak.groups(tests)
+    soaked = [f"seeds/{test}" for group in groups.values() for test in group.tests]
+    # New seeds take minutes, so only a filter that asks for them selects them.
+    if filters:
+        soaked = matching(soaked, [it for it in filters if it.startswith("seeds/")])
+    require_matches([*fixed, *soaked], filters, NO_MATCH)
+
+    runner = Runner(executables, SECONDS_MAX["long"])
+    chosen = selected(list(fixed), filters)
+    outcomes = list(runner.run(in_order([job for name, job in fixed.items() if name in chosen])))
+    if soaked:
+        key = f"{git('rev-parse', 'HEAD')} {datetime.now(timezone.utc).date()}"
+        deadline = max(deadline, time.monotonic() + 60 * NEW_SEEDS_MINUTES_MIN)
+        print(f"\nNew seeds of {key}, for {(deadline - time.monotonic()) / 60:.0f} minutes")
+        for group in groups.values():
+            group.tests[:] = [test for test in group.tests if f"seeds/{test}" in soaked]
+        state = soak.Soak(groups, key, deadline)
+        for outcome in runner.run(state.take):
+            state.record(outcome)
+            outcomes.append(outcome)
+        if state.failed:
+            print(f"\n{soak.FAILURES} now lists the failures of new seeds.")
+    return summarize(outcomes)
+
+
+def digest_of_checkout() -> str:
+    digest = hashlib.sha256()
+    names = git("ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
+    for path in filter(Path.is_file, map(Path, sorted(names))):
+        digest.update(bytes(path) + hashlib.sha256(path.read_bytes()).digest())
+    return digest.hexdigest()[:16]
+
+
+def release(filters: Sequence[str], executables: dict[str, str]) -> bool:
+    """Runs the tests that have not yet passed on the same files."""
+    names = catalog.suites(catalog.tests(executables))["release"]
+    require_matches(names, filters, NO_MATCH)
+    chosen = selected(names, filters)
+
+    progress = TARGET / "release-progress" / digest_of_checkout()
+    progress.parent.mkdir(parents=True, exist_ok=True)
+    progress.touch()
+    passed = dict(line.split() for line in progress.read_text().splitlines())
+    outcomes = [Outcome(Job(it), True, 0, float(passed[it])) for it in chosen if it in passed]
+    if outcomes:
+        print(f"{len(outcomes)} tests have passed already. To repeat them, remove {progress}")
+
+    pending = [Job(name) for name in names if name in chosen and name not in passed]
+    for outcome in Runner(executables, SECONDS_MAX["release"]).run(in_order(pending)):
+        outcomes.append(outcome)
+        if outcome.has_passed:
+            with progress.open("a") as file:
+                print(outcome.job.test, outcome.cpu_seconds, file=file)
+    return summarize(outcomes)
+
+
+def run_interpreted(executable: str) -> bool:
     """Runs the quick tests that `cargo test` skips only because they need an interpreter."""
-    tests = rust_tests.ignored_because("dev", "command", "needs")
-    if not tests:
+    ignored = catalog.listed_paths(executable, "--ignored")
+    # Only a run prints the reasons. This one selects just the tests that it then skips.
+    command = [executable, "--format=pretty", "--exact", "", *ignored]
+    printed = subprocess.check_output(command, text=True)
+    paths = re.findall(r"^test (\S+) \.\.\. ignored, needs", printed, re.MULTILINE)
+    if not paths:
         raise CheckError('no test of `command` is ignored with a reason that starts with "needs"')
-    return run_tests("dev", tests)
+    return subprocess.run([executable, "--ignored", "--exact", *paths]).returncode == 0
 
 
-def check_tables() -> bool:
-    """Checks the tables against the files and the tests, which every profile has in common."""
-    programs = rust_tests.all_programs()
-    tests = [test for program in programs for test in rust_tests.list_tests("dev", program)]
-    parts = parts_by_test_prefix()
-    used = {rust_tests.prefix_of(test, list(parts)) for test in tests}
-    refuse(set(parts) - used, "these prefixes in .ci/parts select no test; correct or remove them")
-    changed.check_table()
-    soaked = sum(map(len, soak.groups(tests).values()))
-    soak.check_failures(tests)
-    print(f"Each of the {len(tests)} tests has its row in .ci/parts, and the soak has {soaked}.")
+def check_tables(executables: dict[str, str]) -> bool:
+    """Checks that no table has a stale name. Every profile has the same tests."""
+    tests = catalog.tests(executables)
+    suites = catalog.suites(tests)
+    soaked = sum(len(group.tests) for group in soak.groups(tests).values())
+    print(f"`long` has {len(suites['long'])} tests, and `release` has {len(suites['release'])}.")
+    print(f"The soak has {soaked} tests and {len(soak.regressions(tests))} regressions.")
     return True
 
 
-def print_plan(base: str) -> bool:
-    files = changed.changed_files(base)
-    print(changed.describe(base, files, changed.select(files)))
-    return True
-
-
-def print_selection(base: str) -> bool:
-    if ".." in base:
-        raise CheckError(
-            "--changed tests the working tree, so name one commit; --plan takes a range"
-        )
-    print(" ".join(changed.select(changed.changed_files(base))))
-    return True
-
-
-def minutes(text: str) -> float:
-    try:
-        value = float(text)
-    except ValueError:
-        value = math.nan
-    if not 0 < value < math.inf:
-        raise CheckError(f"MINUTES is {text!r}; give a positive number, as in `--soak 5`")
-    return value
-
-
-def dispatch(command: str, arguments: Sequence[str]) -> bool:
-    match command, arguments:
-        case "names", []:
-            print("\n".join(part_names()))
-            return True
-        case "build", parts:
-            return build(parts)
-        case "part", [part]:
-            return run_part(part)
-        case "prefix", [prefix]:
-            return run_prefix(prefix)
-        case "interpreted", []:
-            return run_interpreted()
-        case "check", []:
-            return check_tables()
-        case "select", [] | [_]:
-            return print_selection(arguments[0] if arguments else changed.default_base())
-        case "plan", [] | [_]:
-            return print_plan(arguments[0] if arguments else changed.default_base())
-        case "minutes", [text]:
-            return minutes(text) > 0
-        case "soak", [text]:
-            return soak.soak(minutes(text))
-        case "replay", []:
-            return soak.replay()
+def dispatch(arguments: Sequence[str]) -> bool:
+    match arguments:
+        case ["long", *filters]:
+            return long(filters, catalog.build("optimized"))
+        case ["release", *filters]:
+            return release(filters, catalog.build("optimized"))
+        case ["interpreted"]:
+            return run_interpreted(catalog.build("dev")["command"])
+        case ["tables"]:
+            return check_tables(catalog.build("dev"))
     raise CheckError("wrong arguments; `.ci/run --help` lists them")
 
 
 def main() -> int:
+    os.chdir(catalog.ROOT)
+    # A cancelled job of CI stops its tests as Ctrl-C does.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        return 0 if dispatch(sys.argv[1], sys.argv[2:]) else 1
+        return 0 if dispatch(sys.argv[1:]) else 1
     except CheckError as error:
         print(f"error: {error}", file=sys.stderr)
         return 2

@@ -8,7 +8,7 @@
 #                                       with pytest ──▶ new service · fails · FOR UPDATE · passes
 #
 # HOME and CARGO_HOME are empty, so no local state is used; crates come from the registry. Only committed
-# files are installed. Each method needs a release build: `.ci/run --installed` tests all three,
+# files are installed. Each method needs a release build: `.ci/run release` tests all three,
 # and `tests/installed.sh git`, `package` or `wheel` tests one. `wheel FILE` tests a wheel that is already built.
 set -euo pipefail
 built_wheel=${2:+$(realpath "$2")}

@@ -30,4 +30,4 @@ jobs:
         with:
           # cargo-semver-checks compares the API with that of an earlier commit.
           fetch-depth: 0
-      - run: .ci/run compatibility
+      - run: .ci/run script compatibility

@@ -2,9 +2,10 @@
 # never run, and the program has not been tested on macOS or Windows.
 #
 #   tag v* ──▶ build (each platform) ──▶ publish: a release with the archives and wheels
-#          └─▶ site: the book and the playground ──▶ GitHub Pages
+#          ├─▶ site: the book and the playground ──▶ GitHub Pages
+#          └─▶ checks: `.ci/run long` and `.ci/run release`; nothing is published unless they pass
 #
-# A manual run builds everything and publishes nothing. Nothing is uploaded to a package registry.
+# A manual run builds and checks everything, and publishes nothing. Nothing is uploaded to a package registry.
 name: release
 
 on:
@@ -20,6 +21,15 @@ defaults:
     shell: bash
 
 jobs:
+  checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [long, release]
+    uses: ./.github/workflows/long.yml
+    with:
+      command: ${{ matrix.command }}
+
   build:
     strategy:
       fail-fast: false
@@ -74,7 +84,7 @@ jobs:
 
   publish:
     if: github.ref_type == 'tag'
-    needs: build
+    needs: [build, checks]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -107,7 +117,7 @@ jobs:
 
   pages:
     if: github.ref_type == 'tag'
-    needs: [build, site]
+    needs: [build, checks, site]
     runs-on: ubuntu-24.04
     permissions:
       pages: write

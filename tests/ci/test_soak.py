@@ -1,88 +1,62 @@
-"""`.ci/run --soak` draws new seeds, shares its time, and keeps each failure."""
+"""The soak draws new seeds, shares its time by weight, and keeps each failure."""
 
-import contextlib
-import io
-import itertools
 import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
 import soak
-from tables import CheckError
+from catalog import CheckError
+from jobs import Job, Outcome
 
 TESTS = [f"patterns/swarm::test_{number}" for number in range(8)]
 
 
-def first_jobs(commit):
-    return list(itertools.islice(soak.jobs(commit, TESTS), 3 * len(TESTS)))
+class Soak(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.table = Path(folder.name) / "table"
+        self.failures = Path(folder.name) / "failures"
+        self.failures.write_text("# A comment.\n")
+        self.now = 0.0
+        clock = mock.Mock(monotonic=lambda: self.now)
+        patch = mock.patch.multiple(soak, TABLE=self.table, FAILURES=self.failures, time=clock)
+        patch.start()
+        self.addCleanup(patch.stop)
 
+    def run_soak(self, groups: dict[str, soak.Group], key: str = "key") -> list[Job]:
+        """Soaks for 1,000 s. A test takes 50 s if it is named `slow`, and fails if it is `bad`."""
+        state = soak.Soak(groups, key, self.now + 1000)
+        jobs = []
+        while job := state.take([]):
+            seconds = 50 if job.test == "slow" else 10
+            self.now += seconds
+            state.record(Outcome(job, job.test != "bad", seconds, seconds))
+            jobs.append(job)
+        return jobs
 
-class Seeds(unittest.TestCase):
-    def test_a_commit_repeats_its_jobs(self):
-        self.assertEqual(first_jobs("a"), first_jobs("a"))
+    def test_a_commit_and_date_repeat_their_seeds_and_share_none_with_others(self) -> None:
+        first, again, other = (self.run_soak({"all": soak.Group(1, TESTS)}, key) for key in "aab")
+        self.assertEqual(first, again)
+        self.assertEqual(len({job.first_seed for job in first + other}), 200)
+        self.assertCountEqual([job.test for job in first[: len(TESTS)]], TESTS)
+        self.assertNotEqual([job.test for job in first], [job.test for job in other])
 
-    def test_no_seed_repeats_between_laps_or_commits(self):
-        seeds = [job.seed for job in first_jobs("a") + first_jobs("b")]
-        self.assertEqual(len(set(seeds)), len(seeds))
-        self.assertTrue(all(soak.SEED_MIN <= seed <= soak.SEED_MAX for seed in seeds))
+    def test_groups_get_time_by_their_weights_however_long_their_tests_take(self) -> None:
+        jobs = self.run_soak({"a": soak.Group(3, ["quick"]), "b": soak.Group(1, ["slow"])})
+        tests = [job.test for job in jobs]
+        self.assertEqual((tests.count("quick"), tests.count("slow")), (75, 5))
 
-    def test_a_lap_has_every_test_and_commits_start_elsewhere(self):
-        laps = [[job.test for job in first_jobs(commit)[: len(TESTS)]] for commit in "ab"]
-        self.assertCountEqual(laps[0], TESTS)
-        self.assertNotEqual(laps[0], laps[1])
+    def test_a_failed_test_is_saved_once_and_not_tried_again(self) -> None:
+        for _ in range(2):
+            jobs = self.run_soak({"all": soak.Group(1, ["good", "bad"])})
+            [failure] = [job for job in jobs if job.test == "bad"]
+            self.assertEqual(soak.regressions(["good", "bad"]), [failure])
 
-
-class Rotation(unittest.TestCase):
-    def run_soak(self, seconds_by_test, failing=()):
-        """Soaks for 1,000 s of a fake clock, with each test in a group of its own."""
-        now = 0
-
-        def run_job(job):
-            nonlocal now
-            now += seconds_by_test[job.test]
-            return "the test's output" if job.test in failing else None
-
-        printed = io.StringIO()
-        with (
-            tempfile.TemporaryDirectory() as folder,
-            mock.patch.object(soak, "FAILURES", Path(folder) / "failures"),
-            mock.patch.object(soak, "run_job", run_job),
-            mock.patch.object(soak, "time", mock.Mock(monotonic=lambda: now)),
-            contextlib.redirect_stdout(printed),
-        ):
-            soak.FAILURES.write_text("# A comment.\n")
-            state = soak.Soak("commit", {test: [test] for test in seconds_by_test}, 1000)
-            state.run(workers=1)
-            return state, printed.getvalue(), soak.saved_failures()
-
-    def test_groups_get_the_same_time_however_long_their_tests_take(self):
-        state, _, saved = self.run_soak({"lib/short": 1, "lib/long": 50})
-        self.assertEqual(state.seconds, {"lib/short": 500, "lib/long": 500})
-        self.assertEqual(saved, [])
-
-    def test_a_failure_prints_its_command_and_is_saved_once(self):
-        state, printed, saved = self.run_soak({"lib/good": 10, "lib/bad": 10}, ["lib/bad"])
-        [failure] = saved
-        self.assertEqual(failure.test, "lib/bad")
-        self.assertIn(f"the test's output\nFAILED {failure.command()}", printed)
-        self.assertIn(f"SPLITBRAIN_FIRST_SEED={failure.seed} cargo test", failure.command())
-        self.assertTrue(state.summary().endswith("99 passed, 1 failed"))
-
-
-class Jobs(unittest.TestCase):
-    def run_command(self, command):
-        return soak.run_job(mock.Mock(command=lambda: command))
-
-    def test_the_exit_code_decides(self):
-        self.assertIsNone(self.run_command("echo fine"))
-        for line in ["error: test failed, to rerun pass `--lib`", "1 failed in 2.31s"]:
-            self.assertEqual(self.run_command(f"echo '{line}' >&2; exit 1"), f"{line}\n")
-
-    def test_a_failed_build_is_an_error_and_no_failure_of_a_seed(self):
-        with self.assertRaisesRegex(CheckError, "outside its test(.|\n)*could not compile"):
-            self.run_command("echo 'error: could not compile'; exit 101")
-
-    def test_a_job_that_does_not_end_is_stopped_with_its_children(self):
-        with mock.patch.object(soak, "SECONDS_MAX", 0.1):
-            self.assertIn("did not end", self.run_command("sleep 1000 & sleep 1000"))
+    def test_a_stale_name_is_an_error(self) -> None:
+        for name in ["patterns/swarm::renamed", "server/test_reuse.py::test_renamed[dump]"]:
+            self.failures.write_text(f"{name} 1\n")
+            self.assertRaisesRegex(CheckError, "renamed", soak.regressions, TESTS)
+            self.table.write_text(f"group 1 {TESTS[0]}\n    {name}\n")
+            self.assertRaisesRegex(CheckError, "renamed", soak.groups, TESTS)

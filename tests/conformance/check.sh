@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the experiments on real Celery, Sidekiq and RabbitMQ, and compares them with record.json.
-# It needs redis-server, rabbitmq-server 4, epmd and sidekiq on the PATH, which `.ci/run conformance`
+# It needs redis-server, rabbitmq-server 4, epmd and sidekiq on the PATH, which `.ci/run script conformance`
 # installs. `--record` rewrites the record, and `--only PREFIX` selects experiments.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -31,7 +31,7 @@ lint() {
     "$bin/mypy" --config-file "$CONFIG" sdk/python/splitbrain sdk/python/pytest_splitbrain tests/python
     "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['.ci']" .ci tests/ci
     "$bin/ruff" format --no-cache --config "$CONFIG" --check .ci tests/ci
-    "$bin/mypy" --config-file "$CONFIG" .ci/*.py
+    "$bin/mypy" --config-file "$CONFIG" .ci/*.py tests/ci
     "$bin/ruff" check --no-cache --config "$CONFIG" tests/benches tests/paxos tests/hashes.py
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/benches tests/paxos tests/hashes.py
     "$bin/mypy" --config-file "$CONFIG" tests/benches/{judge,growth,edits,sweeps}.py tests/paxos tests/hashes.py

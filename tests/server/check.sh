@@ -7,7 +7,7 @@ SPLITBRAIN=$(realpath "${1:?name a built splitbrain, such as target/optimized/sp
 cd "$(dirname "${BASH_SOURCE[0]}")"
 TOOLS=$(realpath -m ../../target/server-tools)
 
-# The soak runs this script several times at once.
+# The long checks run this script several times at once.
 mkdir -p "$TOOLS"
 exec {lock}>"$TOOLS/lock"
 flock "$lock"
