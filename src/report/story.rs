@@ -266,6 +266,7 @@ impl Story {
         if is_scripted {
             told.extend(needed::requests(&wording, &told));
         }
+        told.extend(needed::scripted_delays(run));
         told.extend(endless::step(run));
         let file_crash = storage::add_steps(&wording, witness, &mut told);
         told.extend(short_writes::steps(run, witness));

@@ -418,6 +418,8 @@ impl Runner<'_> {
         let plan = self.plan;
         details.is_scripted = plan.setup.script.otherwise == ScriptFallback::Calm;
         details.has_scripted_messages = details.is_scripted || plan.setup.script.has_messages();
+        details.scripted_latencies = plan.setup.script.latencies().collect();
+        details.scripted_timers = plan.setup.script.timers().collect();
         let mut counters = self.simulation.counters().clone();
         counters.record_mut().details = Some(Arc::new(details));
         Run {

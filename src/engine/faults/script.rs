@@ -224,6 +224,22 @@ impl Script {
         get(&self.delays, &key).copied()
     }
 
+    /// Returns the node, the type and the delay of each timer that it decides.
+    pub(crate) fn timers(&self) -> impl Iterator<Item = (NodeId, u16, Duration)> {
+        self.delays.iter().filter_map(|(key, delay)| match key.awaited {
+            DelaySource::Timer(label) => Some((key.node, label, *delay)),
+            _ => None,
+        })
+    }
+
+    /// Returns each message that it delivers once, with its latency.
+    pub(crate) fn latencies(&self) -> impl Iterator<Item = (MessageKey, Duration)> {
+        self.messages.iter().filter_map(|(key, outcome)| match outcome {
+            DeliveryOutcome::Takes(latencies) if latencies.len() == 1 => Some((*key, latencies[0])),
+            _ => None,
+        })
+    }
+
     /// Returns whether timers that the script omits get a random delay instead of their minimum.
     pub(crate) fn draws_delays(&self) -> bool {
         self.otherwise == ScriptFallback::Drawn || self.mode.draws_delays

@@ -16,12 +16,13 @@ use super::{
 };
 use crate::{
     causality::{
+        LONG,
         faults::{Fault, FaultKind},
         graph::Vertex,
     },
     engine::faults::FaultClass,
-    engine::faults::script::RandomDecision,
-    report::{prelude::*, screen::format_fault},
+    engine::faults::script::{RandomDecision, TrafficKind},
+    report::{prelude::*, screen::format_fault, text::format_duration},
     scenario::run::RuleReport,
 };
 
@@ -128,6 +129,33 @@ fn delay_rules(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Candidate> {
         }
     }
     steps
+}
+
+/// Returns one step for the timers and the short latencies that a script decides. The trace does not
+/// mark them, and only a long latency is a fault of its own.
+pub(super) fn scripted_delays(run: &Run) -> Option<Candidate> {
+    let catalog = &run.catalog;
+    let mut delays = Vec::new();
+    for (node, label, delay) in &run.details().scripted_timers {
+        let timer = &catalog.timers.names()[usize::from(*label)];
+        let node = catalog.node(*node);
+        delays.push(format!("{} for {node}'s timer {timer}", format_duration(*delay)));
+    }
+    for (key, latency) in run.details().scripted_latencies.iter().filter(|it| it.1 < LONG) {
+        let message = match key.carried {
+            TrafficKind::Message(label) => &catalog.messages.names()[usize::from(label)],
+            TrafficKind::Request => "a request",
+            TrafficKind::Reply => "a response",
+        };
+        let [from, to] = [key.from, key.to].map(|end| catalog.endpoint(end));
+        delays.push(format!("{} for {message} from {from} to {to}", format_duration(*latency)));
+    }
+    if delays.is_empty() {
+        return None;
+    }
+    let text = format!("the script sets a delay of {}", and_list(&delays));
+    let step = Step::new(None, &text, Shape::Band.mark(Time::ZERO, &text));
+    Some(Candidate::new(None, step.of_kind(StepKind::Fault)))
 }
 
 /// Returns the requests that no told step belongs to.

@@ -13,7 +13,7 @@ use super::{TraceEntry, finding::Finding};
 use crate::{
     base::payload_fields::PayloadFields,
     engine::{
-        faults::script::Injection,
+        faults::script::{Injection, MessageKey},
         observe::{
             changes::{Changes, StateChange},
             differences::FieldChange,
@@ -93,6 +93,10 @@ pub(crate) struct RunDetails {
     pub(crate) is_scripted: bool,
     /// Whether a script decides the latency of some messages.
     pub(crate) has_scripted_messages: bool,
+    /// The node, the type and the delay of each timer that a script decides.
+    pub(crate) scripted_timers: Vec<(NodeId, u16, Duration)>,
+    /// The messages whose latency a script decides.
+    pub(crate) scripted_latencies: Vec<(MessageKey, Duration)>,
     /// The properties that a rerun without the random choices of its databases also violates.
     pub(crate) violated_without_choices: Vec<&'static str>,
 }
