@@ -235,6 +235,8 @@ fn insert_input<'a>(rows: &mut Vec<Row<'a>>, input: &'a Mark, step: &'a Step) {
             && input.event <= row.step.event;
         match own.map(|mark| mark.at).min() {
             _ if follows_arrival => index = position,
+            // A copy of the message to another node says nothing about this receiver's rows above it.
+            Some(at) if at == input.at && row.badge.is_none() => {}
             Some(at) if at <= input.at => break,
             Some(_) => index = position,
             None => {}
