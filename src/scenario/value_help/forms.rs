@@ -6,12 +6,13 @@
 //!   node: 7            examples                           write one of Node("c"), Any
 //! ```
 //!
-//! Each text has passed a [`Trial`], so the examples have the scenario's own names.
+//! Each text has passed a [`Trial`], so the examples have the scenario's own names. Only a template,
+//! which has `…` for its values, has not.
 
 use super::{
     TypedValue,
     examples::{EXAMPLE_TEXT, examples, variant_example},
-    trial::{OFFERS_MAX, Trial},
+    trial::{OFFERS_MAX, Trial, replaced},
 };
 use crate::{
     base::{
@@ -76,7 +77,7 @@ pub(super) fn help_with_wrong_kind(
 }
 
 /// Tests a help of the form `write TEXT`, and returns any other as it is. A text with brackets that
-/// does not fit still shows the form of the value.
+/// does not fit becomes a template, which still shows the form of the value.
 pub(super) fn tested(help: &str, span: Span, trial: &Trial<'_>) -> Option<String> {
     for lead in DECODER_LEADS {
         let Some(rest) = help.strip_prefix(lead) else { continue };
@@ -84,10 +85,25 @@ pub(super) fn tested(help: &str, span: Span, trial: &Trial<'_>) -> Option<String
         let Ok(tree) = SyntaxTree::parse(candidate) else { continue };
         return match trial.fit(span, candidate) {
             Some(fitted) => Some(help.replacen(candidate, &fitted, 1)),
-            None => tree.root.body.map(|_| format!("the form is {rest}, with values of your own")),
+            None => template(candidate, &tree.root).map(|form| format!("the form is `{form}`")),
         };
     }
     Some(help.to_owned())
+}
+
+/// Returns a value with `…` in place of each number and text within its brackets, if it has any.
+fn template(text: &str, value: &SyntaxNode) -> Option<String> {
+    let mut form = text.to_owned();
+    let mut nodes = value.children();
+    // The last node comes first, so that the positions of the others stay valid.
+    while let Some(node) = nodes.pop() {
+        if node.kind == SyntaxKind::Scalar {
+            let blank = if node.string(text).is_some() { "\"…\"" } else { "…" };
+            form = replaced(&form, node.span, blank);
+        }
+        nodes.extend(node.children());
+    }
+    (form != text).then_some(form)
 }
 
 impl TypedValue<'_> {

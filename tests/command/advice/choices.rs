@@ -72,3 +72,10 @@ fn an_unknown_field_points_to_the_setting_of_another_section() {
         assert!(output.contains(pointer), "{output}");
     }
 }
+
+#[test]
+fn an_example_that_does_not_fit_is_shown_without_its_values() {
+    let output = error(COMMIT, "checks=[Rules(7)]");
+    let form = r#"the form is `Rules({"…": AtMostOnce(event: "…", per: "…")})`"#;
+    assert!(output.contains(form), "{output}");
+}
