@@ -108,6 +108,10 @@ impl Lines {
     }
 
     fn take_snapshot(&mut self) -> io::Result<()> {
+        // A crash can keep the log beside the new snapshot. Replaying only its start would undo writes.
+        if self.has(Trait::NoSync) {
+            self.log.sync()?;
+        }
         let mut file = self.disk.open("snapshot.new")?;
         file.set_len(0)?;
         let lines: String = self.data.iter().map(|(key, value)| line(key, value)).collect();
