@@ -11,6 +11,7 @@
 //! thread. Half a failure is added to each count, so that a variant that finds none has a ratio.
 
 use cpu_time::ThreadTime;
+use repository::{Shipped, shipped_where};
 use scenario_cost::{plan, shipped_text};
 use splitbrain::{
     base::ids::Seed,
@@ -20,6 +21,8 @@ use splitbrain::{
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+#[path = "../common/repository.rs"]
+mod repository;
 mod scenario_cost;
 mod system_bugs;
 
@@ -137,20 +140,9 @@ impl Swarm {
     }
 }
 
-/// Returns the names of the bundled randomized-fault scenarios, whose files start with `swarm`.
+/// Returns the names of the scenarios with random faults.
 fn swarm_names() -> Vec<String> {
-    let entries = |folder: String| {
-        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        entries.map(|entry| entry.file_name().to_string_lossy().into_owned())
-    };
-    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
-    let files = entries(root.to_owned()).flat_map(|folder| {
-        let swarms = entries(format!("{root}/{folder}")).filter(|file| file.starts_with("swarm"));
-        swarms.map(move |file| format!("{folder}/{}", file.trim_end_matches(".ron")))
-    });
-    let mut names: Vec<String> = files.collect();
-    names.sort();
-    names
+    shipped_where(Shipped::is_swarm).into_iter().map(|swarm| swarm.name).collect()
 }
 
 /// Disables a protocol step, and returns the scenario that exposes the bug in the least CPU time,

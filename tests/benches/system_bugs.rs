@@ -10,6 +10,7 @@
 
 use super::{
     AIMED_ALONE, BROAD_ALONE, Search, geometric_mean,
+    repository::shipped_where,
     scenario_cost::{plan, shipped_text},
 };
 
@@ -25,13 +26,7 @@ struct Row {
 }
 
 fn scenario_names() -> Vec<String> {
-    let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/system"));
-    let files = folder.expect("the folder exists").flatten().map(|entry| entry.file_name());
-    let name =
-        |file: std::ffi::OsString| Some(format!("system/{}", file.to_str()?.strip_suffix(".ron")?));
-    let mut names: Vec<String> = files.filter_map(name).collect();
-    names.sort();
-    names
+    shipped_where(|it| it.folder() == "system").into_iter().map(|system| system.name).collect()
 }
 
 /// Measures and prints how fast untargeted and targeted fault injection violate `properties` in the

@@ -11,7 +11,7 @@
 
 mod recount;
 
-use crate::repository::read_file;
+use crate::repository::{Shipped, read_file, shipped};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{Verdict, history::recorder::read_lags},
@@ -29,22 +29,9 @@ use splitbrain::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::Path,
     process::Command,
 };
-
-fn collect_scenarios(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).expect("the folder is readable") {
-        let path = entry.expect("the folder entry is readable").path();
-        if path.is_dir() && !path.ends_with("studies") {
-            collect_scenarios(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "ron")
-            && !path.ends_with("splitbrain.ron")
-        {
-            files.push(path);
-        }
-    }
-}
 
 fn run_scenario(text: String, seed: u64) -> (Plan, Run) {
     run_edited(&EditedText::new(text), seed)
@@ -57,21 +44,11 @@ fn run_edited(text: &EditedText, seed: u64) -> (Plan, Run) {
     (plan, run)
 }
 
-/// Returns the paths of all bundled scenarios, except the files that define a parameter study.
-pub(super) fn files() -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    collect_scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
-    files.sort();
-    assert!(files.len() > 30, "all scenarios are found");
-    files
-}
-
-/// Runs each bundled scenario with seed 1, and yields its path, its configuration and the run.
-pub(super) fn runs() -> impl Iterator<Item = (PathBuf, Plan, Run)> {
-    files().into_iter().map(|path| {
-        let (plan, run) =
-            run_scenario(std::fs::read_to_string(&path).expect("the file is readable"), 1);
-        (path, plan, run)
+/// Runs each shipped scenario with seed 1, and yields its name, its plan and the run.
+pub(super) fn runs() -> impl Iterator<Item = (String, Plan, Run)> {
+    shipped().into_iter().map(|scenario| {
+        let (plan, run) = run_scenario(scenario.text, 1);
+        (scenario.name, plan, run)
     })
 }
 
@@ -85,7 +62,7 @@ fn chart_titles_agree_with_the_history_and_the_trace() {
             let Some(parts) = output.expected_title_parts(name) else { continue };
             seen.insert(name);
             for part in parts.iter().filter(|part| !chart.title.contains(*part)) {
-                let (path, title) = (path.display(), &chart.title);
+                let title = &chart.title;
                 wrong.push(format!("{path}: {name} says `{title}`, and the trace `{part}`"));
             }
         }
@@ -188,8 +165,7 @@ fn judging_an_exported_history_gives_the_verdict_of_its_run_or_a_usage_hint() {
     let mut counts = BTreeMap::new();
     let sets = [("checks", "[Linearizable, Idempotency]"), ("expect", "Holds")];
     let sets = sets.map(|(path, value)| (path.to_owned(), value.to_owned()));
-    for path in files() {
-        let text = std::fs::read_to_string(&path).expect("the file is readable");
+    for Shipped { name: path, text } in shipped() {
         let (_, run) =
             run_edited(&edit(&text, &sets).expect("the scenario has a `checks` section"), 1);
         let all = |fits: fn(&Operation) -> bool| run.history.iter().all(|one| fits(&one.operation));
@@ -218,9 +194,9 @@ fn judging_an_exported_history_gives_the_verdict_of_its_run_or_a_usage_hint() {
         } else {
             ("others", 2)
         };
-        let name = path.file_stem().expect("the path has a file name").to_string_lossy();
+        let name = path.replace('/', "_");
         let (code, output) = judge_exported_history(&run, &name);
-        assert_eq!(code, Some(expected), "{}: {output}", path.display());
+        assert_eq!(code, Some(expected), "{path}: {output}");
         let is_led_on = output.contains("`run --export facts` writes it");
         assert_eq!(
             is_led_on,

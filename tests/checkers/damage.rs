@@ -100,8 +100,8 @@ fn assert_all_violated(
     accepts: impl Fn(&Witness) -> bool,
 ) {
     let (registry, mut rejected) = (checkers::all(), Vec::new());
-    let shipped = crate::account::files().into_iter().map(std::fs::read_to_string);
-    for text in EXTRA_SCENARIOS.map(str::to_owned).into_iter().chain(shipped.map(Result::unwrap)) {
+    let shipped = crate::repository::shipped().into_iter().map(|scenario| scenario.text);
+    for text in EXTRA_SCENARIOS.map(str::to_owned).into_iter().chain(shipped) {
         let plan = plan_of(text);
         let listed = plan.checks.iter().zip(plan.written_checks());
         let mut checks: Vec<_> = listed.flat_map(|(check, text)| adapt(check.name, text)).collect();

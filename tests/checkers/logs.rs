@@ -177,7 +177,7 @@ fn judging_the_exported_node_logs_reproduces_the_verdicts_of_every_run() {
     for (path, plan, run) in runs() {
         let log = report::facts::facts(&run, &plan.written_checks());
         let packed = log.lines().find(|line| line.contains(r#""Own""#));
-        assert_eq!(packed, None, "{}", path.display());
+        assert_eq!(packed, None, "{path}");
         let (again, mut before) = (check_log(&log), run.judgements);
         // The tests of rules check these again from the exported events.
         before.retain(|result| !result.property.starts_with("rules."));
@@ -190,7 +190,7 @@ fn judging_the_exported_node_logs_reproduces_the_verdicts_of_every_run() {
         for result in before.iter_mut().filter(|it| it.property == "progress" && it.exercised > 0) {
             result.exercised -= padding as u64;
         }
-        assert_eq!(again, before, "{}", path.display());
+        assert_eq!(again, before, "{path}");
         violated += usize::from(again.iter().any(|result| result.verdict.word() == "violated"));
     }
     assert!(violated > 30, "only {violated} runs violate a property");

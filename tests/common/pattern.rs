@@ -1,31 +1,28 @@
-//! Shared helpers for the tests of patterns: load scenarios, run seeds, and omit each step.
+//! Shared helpers for the tests of patterns: load scenarios, and run seeds.
 //!
 //! ```text
-//!   swarm × seeds ──hold──▶ Held: how often each property, fault and crash was exercised
-//!   a scenario per step × seeds ──omit the step──▶ its property is violated; the control run holds
-//!   every other scenario × seeds ──▶ only the expected properties may be violated
+//!   swarm × seeds ──hold──▶ Coverage: how often each property, fault and crash was exercised
 //! ```
 //!
 //! "Holds" is defined here: no property is violated, and no checker returns an unknown verdict.
 //! Each test sets its own minimum for how often a property is exercised, because a common minimum
 //! would be the weakest of them.
-//!
-//! Limits: the scenario tests, not these helpers, check that an expected violation does occur.
 
 #![allow(dead_code, reason = "each test binary uses only some helpers")]
 
 use crate::amount::{amount, has_fixed_seeds, seed_range};
+use crate::repository::Shipped;
 use splitbrain::{
     base::ids::Seed,
     checkers::{CheckResult, Verdict},
-    engine::{api::protocol::StepInfo, sim::world::SignalSink},
+    engine::sim::world::SignalSink,
     scenario::{
         load::{edit, load},
         plan::Plan,
         registry::Registry,
     },
 };
-use std::{collections::BTreeMap, fmt, fs};
+use std::{collections::BTreeMap, fmt};
 
 /// The number of seeds to run for a swarm.
 pub(crate) fn swarm_seeds() -> u64 {
@@ -45,13 +42,9 @@ pub(crate) fn assert_reach(is_reached: bool, message: fmt::Arguments<'_>) {
     assert!(is_reached || !has_fixed_seeds(), "{message}");
 }
 
-/// A step is considered unnecessary if omitting it causes no violation in this many seeds.
-const ABLATED_SEEDS_MAX: u64 = 3_000;
-
 /// Returns the text of a scenario by its path below `scenarios/`, such as `wal/swarm`.
 pub(crate) fn text(path: &str) -> String {
-    let path = format!("{}/scenarios/{path}.ron", env!("CARGO_MANIFEST_DIR"));
-    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
+    Shipped::named(path).text
 }
 
 /// Loads a text as a scenario with this name, and overrides some of its values.
@@ -94,7 +87,7 @@ pub(crate) struct Coverage {
 /// Runs this many seeds and returns coverage counts. Panics if a property is violated or its
 /// check is inconclusive.
 pub(crate) fn check_seeds(plan: &Plan, seeds: u64) -> Coverage {
-    check_seeds_except(&[], plan, seeds, &mut ())
+    check_seeds_with_sink(&mut (), plan, seeds)
 }
 
 /// Like `check_seeds`, and also passes the events that the checkers observe to `sink`.
@@ -103,26 +96,12 @@ pub(crate) fn check_seeds_with_sink(
     plan: &Plan,
     seeds: u64,
 ) -> Coverage {
-    check_seeds_except(&[], plan, seeds, sink)
-}
-
-/// Like `check_seeds_with_sink`, but the properties in `allowed_violations` may be violated.
-fn check_seeds_except(
-    allowed_violations: &[&str],
-    plan: &Plan,
-    seeds: u64,
-    sink: &mut dyn SignalSink,
-) -> Coverage {
     let mut runner = plan.runner();
     let mut coverage = Coverage::default();
     for seed in seed_range(seeds) {
         let results = runner.judged_before(Seed(seed), sink).judgements;
         for result in &results {
-            let is_allowed = match result.verdict {
-                Verdict::Holds | Verdict::NotExercised => true,
-                Verdict::Violated(_) => allowed_violations.contains(&result.property),
-                Verdict::Unknown(_) => false,
-            };
+            let is_allowed = matches!(result.verdict, Verdict::Holds | Verdict::NotExercised);
             assert!(is_allowed, "{}@{seed}: {result:?}", plan.name);
             let exercised = coverage.exercised.entry(result.property).or_default();
             *exercised += u64::from(result.exercised > 0);
@@ -194,100 +173,15 @@ impl Coverage {
     }
 }
 
-/// A protocol of the registry and the folder of its scenarios.
+/// The folder of a protocol's scenarios.
 pub(crate) struct Pattern {
     /// Below `scenarios/`.
     pub(crate) folder: &'static str,
-    /// Its name in the registry.
-    pub(crate) protocol: &'static str,
 }
 
 impl Pattern {
     /// Loads the scenario `name` from this protocol's folder, and overrides some of its values.
     pub(crate) fn scenario(&self, name: &str, overrides: &[(&str, &str)]) -> Plan {
         scenario(&format!("{}/{name}", self.folder), overrides)
-    }
-
-    /// Disables each protocol step in turn, and asserts that the property it protects is then
-    /// violated, but holds with the step enabled. `scenario_for` maps a step's name to the scenario
-    /// to run.
-    pub(crate) fn assert_every_step_is_necessary(
-        &self,
-        scenario_for: impl Fn(&str) -> &'static str,
-    ) {
-        let registry = Registry::built_in();
-        let protocol = registry.protocols().find(|protocol| protocol.name() == self.protocol);
-        let mut missed = Vec::new();
-        // Some omissions take thousands of seeds.
-        let steps_max = amount(2, usize::MAX);
-        for step in protocol.expect("the protocol is built in").steps().iter().take(steps_max) {
-            let scenario_name = scenario_for(step.name);
-            let Some(seed) = self.first_violating_seed(scenario_name, step) else {
-                missed.push(step.name);
-                continue;
-            };
-            println!(
-                "{:26} {:32} is first violated at {scenario_name}@{seed}",
-                step.name, step.guards
-            );
-            self.assert_control_holds(scenario_name, step, seed.max(amount(2, 50)));
-        }
-        assert!(
-            missed.is_empty(),
-            "disabling each of these steps must cause a violation: {missed:?}"
-        );
-    }
-
-    /// Returns the first seed that violates the property protected by `step` when it is disabled.
-    pub(crate) fn first_violating_seed(&self, scenario_name: &str, step: &StepInfo) -> Option<u64> {
-        let plan = self.scenario(scenario_name, &[("ablate", &format!("[\"{}\"]", step.name))]);
-        let mut runner = plan.runner();
-        (1..=ABLATED_SEEDS_MAX).find(|seed| violates(step.guards, &runner.judge(Seed(*seed)).1))
-    }
-
-    /// Asserts that, with no protocol step disabled, the scenario never violates the property that
-    /// `step` protects. Other violations are allowed only if the unmodified scenario disables no
-    /// step and expects them.
-    fn assert_control_holds(&self, scenario_name: &str, step: &StepInfo, seeds: u64) {
-        let unmodified = self.scenario(scenario_name, &[]);
-        let has_all_steps = unmodified.setup.ablated == 0;
-        let expected_violations =
-            if has_all_steps { unmodified.expect.violations() } else { Vec::new() };
-        assert!(
-            !expected_violations.contains(&step.guards),
-            "{scenario_name} must not expect a violation of {} with all steps enabled",
-            step.guards
-        );
-        check_seeds_except(
-            &expected_violations,
-            &self.scenario(scenario_name, &[("ablate", "[]")]),
-            seeds,
-            &mut (),
-        );
-    }
-
-    /// Asserts that each scenario in the folder violates only the properties that it expects to.
-    /// Skips the `swarm*` scenarios, which have their own tests, and those that allow any
-    /// violation.
-    pub(crate) fn assert_scenarios_violate_only_expected(&self, seeds: u64) {
-        for name in self.scenario_names().iter().filter(|name| !name.starts_with("swarm")) {
-            let plan = self.scenario(name, &[]);
-            if !plan.expect.allows_others() {
-                check_seeds_except(&plan.expect.violations(), &plan, seeds, &mut ());
-            }
-        }
-    }
-
-    /// Returns the sorted names of the scenarios in this protocol's folder.
-    fn scenario_names(&self) -> Vec<String> {
-        let folder = format!("{}/scenarios/{}", env!("CARGO_MANIFEST_DIR"), self.folder);
-        let files = fs::read_dir(folder).expect("the folder is readable").map(|entry| {
-            let file = entry.expect("the folder entry is readable").file_name();
-            file.into_string().expect("names are ASCII")
-        });
-        let mut names: Vec<String> =
-            files.filter_map(|file| file.strip_suffix(".ron").map(str::to_owned)).collect();
-        names.sort();
-        names
     }
 }

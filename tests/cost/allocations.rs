@@ -86,10 +86,8 @@ fn allocations_per_hundred_events(pattern: &str) -> u64 {
 #[ignore = "slow"]
 fn no_swarm_scenario_exceeds_its_allocation_limit() {
     let (mut worse, mut swarms) = (Vec::new(), 0);
-    let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
-        .expect("the folder is readable");
-    for folder in folders.flatten().filter(|folder| folder.path().join("swarm.ron").exists()) {
-        let pattern = folder.file_name().to_string_lossy().into_owned();
+    for swarm in crate::repository::shipped_where(|it| it.stem() == "swarm") {
+        let pattern = swarm.folder().to_owned();
         let most = HIGHER_LIMITS
             .iter()
             .find(|(name, _)| *name == pattern)

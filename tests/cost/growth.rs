@@ -63,13 +63,8 @@ fn memory_and_allocations_are_linear_in_run_length_and_client_count() {
 #[test]
 #[ignore = "slow"]
 fn allocations_are_linear_in_run_length_for_every_protocol() {
-    let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
-        .expect("the folder is readable");
-    let mut paths: Vec<String> = folders
-        .flatten()
-        .filter(|folder| folder.path().join("happy_path.ron").exists())
-        .map(|folder| format!("{}/happy_path", folder.file_name().to_string_lossy()))
-        .collect();
+    let happy_paths = crate::repository::shipped_where(|it| it.stem() == "happy_path");
+    let mut paths: Vec<String> = happy_paths.into_iter().map(|it| it.name).collect();
     assert!(paths.len() >= 19, "{paths:?}");
     paths.extend(["raft/swarm", "relay/a_node_never_returns", "system/checkout"].map(String::from));
     for path in paths {

@@ -21,6 +21,8 @@ mod long_runs;
 mod memory;
 #[path = "../common/pattern.rs"]
 mod pattern;
+#[path = "../common/repository.rs"]
+mod repository;
 mod second_runs;
 mod speed;
 

@@ -9,10 +9,13 @@
 //! Two runs in one process detect state that leaks between runs; the golden file detects
 //! differences between profiles, machines and versions. A change of behaviour changes that file:
 //! review the diff, then bless it with
-//! `SPLITBRAIN_BLESS=1 .ci/run engine`. Comparing recordings instead was
+//! `SPLITBRAIN_BLESS=1 .ci/run long engine/determinism::`. Comparing recordings instead was
 //! rejected: a hash covers the same data, and its prefixes locate the first difference.
 
-use crate::amount::amount;
+use crate::{
+    amount::amount,
+    repository::{Shipped, shipped},
+};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Time},
     checkers::{CheckResult, Verdict},
@@ -24,7 +27,7 @@ use splitbrain::{
     protocols::two_phase_commit::{Config, TwoPhaseCommit},
     scenario::{load::load, plan::Plan, registry::Registry},
 };
-use std::{fmt::Write as _, path::Path};
+use std::fmt::Write as _;
 
 const GOLDEN: &str = "tests/golden/hashes.txt";
 
@@ -35,36 +38,7 @@ fn scenarios() -> Vec<(String, Plan)> {
 }
 
 fn every_nth_scenario(stride: usize) -> Vec<(String, Plan)> {
-    let mut names = Vec::new();
-    collect_scenario_names(Path::new("scenarios"), &mut names);
-    names.sort();
-    assert!(names.len() > 100, "too few scenarios were found");
-    names.into_iter().step_by(stride).map(|name| (name.clone(), plan(&name))).collect()
-}
-
-fn collect_scenario_names(folder: &Path, names: &mut Vec<String>) {
-    for entry in std::fs::read_dir(folder).expect("the folder is readable") {
-        let path = entry.expect("the folder entry is readable").path();
-        if path.is_dir() && !path.ends_with("studies") {
-            collect_scenario_names(&path, names);
-        } else if path.extension().is_some_and(|extension| extension == "ron")
-            && !path.ends_with("splitbrain.ron")
-        {
-            let name = path.with_extension("");
-            let name = name
-                .strip_prefix("scenarios")
-                .expect("the path is below `scenarios`")
-                .to_string_lossy();
-            names.push(name.replace('\\', "/"));
-        }
-    }
-}
-
-fn plan(name: &str) -> Plan {
-    let text =
-        std::fs::read_to_string(format!("scenarios/{name}.ron")).expect("the file is readable");
-    let plan = load(&Registry::built_in(), name, &EditedText::new(text));
-    plan.unwrap_or_else(|error| panic!("{name}: {:?}", error.mistakes))
+    shipped().iter().step_by(stride).map(|it| (it.name.clone(), it.plan())).collect()
 }
 
 /// Formats check results for comparison. Clears the text of the events that a counterexample cites,
@@ -176,7 +150,7 @@ impl SignalSink for SignalLog {
 /// Returns a two-phase commit protocol with three participants, and the scenario that injects
 /// random faults into it.
 fn swarm() -> (TypedProtocol<TwoPhaseCommit>, Plan) {
-    let plan = plan("two_phase_commit/swarm");
+    let plan = Shipped::named("two_phase_commit/swarm").plan();
     let config: Config = ron::from_str(
         r#"(participants: 3, presume: Mixed, refuse: Chance("5%"), vote_deadline: "40ms",
             resend_interval: "30ms", inquiry_interval: "25ms")"#,

@@ -24,6 +24,8 @@ mod process_crashes;
 #[path = "../../src/base/property_tests.rs"]
 mod property_tests;
 mod raw_files;
+#[path = "../common/repository.rs"]
+mod repository;
 mod samplers;
 #[path = "../common/scribe.rs"]
 mod scribe;

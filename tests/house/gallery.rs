@@ -5,7 +5,7 @@
 //!                      └─▶ `readme`: the core protocols ─────────────────▶ reports/README.md
 //! ```
 //!
-//! `SPLITBRAIN_BLESS=1 .ci/run figures` regenerates it; review the pictures afterwards.
+//! `SPLITBRAIN_BLESS=1 .ci/run long house/gallery::` regenerates it; review the pictures afterwards.
 //! An unexplained change is a bug in the engine or in a chart. A file that is not generated also fails.
 
 mod readme;

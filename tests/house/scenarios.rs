@@ -11,12 +11,14 @@
 use crate::{
     amount::{amount, has_fixed_seeds, rng_seed},
     parallel::map_in_parallel,
+    repository::{Shipped, shipped, shipped_where},
 };
 use splitbrain::{
     base::{
         ids::Seed,
         text::source::{EditedText, SyntaxTree},
     },
+    checkers::{CheckResult, Verdict},
     engine::observe::trace::{Recording, TraceKind},
     report::failure_summary::failure_summary,
     scenario::{
@@ -26,36 +28,9 @@ use splitbrain::{
         registry::Registry,
     },
 };
-use std::path::{Path, PathBuf};
 
 /// The share of a scenario's seeds that may exercise nothing.
 const UNEXERCISED_PERCENT_MAX: u64 = 5;
-
-fn files() -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    collect_scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
-    files.sort();
-    files
-}
-
-fn collect_scenarios(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).expect("the folder is readable") {
-        let path = entry.expect("the folder entry is readable").path();
-        if path.is_dir() && !path.ends_with("studies") {
-            collect_scenarios(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "ron")
-            && !path.ends_with("splitbrain.ron")
-        {
-            files.push(path);
-        }
-    }
-}
-
-fn plan(path: &Path) -> Plan {
-    let text = std::fs::read_to_string(path).expect("the file is readable");
-    let name = path.file_stem().map_or_else(String::new, |s| s.to_string_lossy().into_owned());
-    load(&Registry::built_in(), &name, &EditedText::new(text)).expect("the scenario is valid")
-}
 
 /// Describes each of the first seeds that does not meet the scenario's expectation.
 fn unexpected_results(plan: &Plan) -> Vec<String> {
@@ -73,17 +48,15 @@ fn unexpected_results(plan: &Plan) -> Vec<String> {
 
 #[test]
 fn every_scenario_meets_its_expectation() {
-    let files = files();
-    assert!(files.len() >= 10, "there are at least ten scenarios");
-    let sample: Vec<PathBuf> = files.into_iter().step_by(amount(12, 1)).collect();
-    let otherwise = map_in_parallel(&sample, |path| unexpected_results(&plan(path))).concat();
+    let sample: Vec<Shipped> = shipped().into_iter().step_by(amount(12, 1)).collect();
+    let otherwise = map_in_parallel(&sample, |it| unexpected_results(&it.plan())).concat();
     assert!(otherwise.is_empty(), "{}", otherwise.join("\n"));
 }
 
 #[test]
 #[ignore = "slow"]
 fn every_failure_summary_lists_all_faults() {
-    let sample = files().into_iter().step_by(amount(25, 1)).map(|path| plan(&path));
+    let sample = shipped().into_iter().step_by(amount(25, 1)).map(|it| it.plan());
     let failing: Vec<Plan> = sample.filter(|plan| !plan.expect.violations().is_empty()).collect();
     assert!(!failing.is_empty(), "the sample has a failing scenario");
     for plan in failing {
@@ -115,11 +88,8 @@ fn every_failure_summary_lists_all_faults() {
 #[test]
 #[ignore = "slow"]
 fn every_scenario_that_expects_no_violation_passes_for_many_seeds() {
-    let failures = map_in_parallel(&files(), |path| {
-        let plan = plan(path);
-        if !plan.expect.violations().is_empty() {
-            return None;
-        }
+    let failures = map_in_parallel(&shipped_where(|it| !it.expects_violation()), |scenario| {
+        let plan = scenario.plan();
         let mut runner = plan.runner();
         // The previous test covers the first 20 seeds.
         let first = rng_seed(21);
@@ -134,11 +104,34 @@ fn every_scenario_that_expects_no_violation_passes_for_many_seeds() {
             }
             let result = plan.expectation(&results);
             if result != ExpectationResult::Yes {
-                return Some(format!("{}@{seed}: {result:?}", path.display()));
+                return Some(format!("{}@{seed}: {result:?}", plan.name));
             }
         }
-        (has_fixed_seeds() && unexercised * 100 > seeds * UNEXERCISED_PERCENT_MAX).then(|| {
-            format!("{}: {unexercised} of {seeds} seeds exercised nothing", path.display())
+        (has_fixed_seeds() && unexercised * 100 > seeds * UNEXERCISED_PERCENT_MAX)
+            .then(|| format!("{}: {unexercised} of {seeds} seeds exercised nothing", plan.name))
+    });
+    let failures: Vec<String> = failures.into_iter().flatten().collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_scenario_that_expects_violations_has_no_others_in_many_seeds() {
+    let failures = map_in_parallel(&shipped_where(Shipped::expects_violation), |scenario| {
+        let plan = scenario.plan();
+        if plan.expect.allows_others() {
+            return None;
+        }
+        let is_unexpected = |result: &CheckResult| match result.verdict {
+            Verdict::Holds | Verdict::NotExercised => false,
+            Verdict::Violated(_) => !plan.expect.violations().contains(&result.property),
+            Verdict::Unknown(_) => true,
+        };
+        let mut runner = plan.runner();
+        // `every_scenario_meets_its_expectation` covers the first 20 seeds.
+        (rng_seed(21)..).take(amount(1, 30)).find_map(|seed| {
+            let result = runner.judge(Seed(seed)).1.into_iter().find(is_unexpected)?;
+            Some(format!("{}@{seed}: {result:?}", plan.name))
         })
     });
     let failures: Vec<String> = failures.into_iter().flatten().collect();
@@ -148,18 +141,16 @@ fn every_scenario_that_expects_no_violation_passes_for_many_seeds() {
 #[test]
 #[ignore = "slow"]
 fn no_scenario_has_a_setting_or_a_fault_without_effect() {
-    for path in files() {
-        let plan = plan(&path);
+    for plan in shipped().iter().map(Shipped::plan) {
         let idle: Vec<&str> = plan.warnings.iter().map(|one| one.message.as_str()).collect();
-        assert!(idle.is_empty(), "{}: {idle:?}", path.display());
+        assert!(idle.is_empty(), "{}: {idle:?}", plan.name);
     }
 }
 
 #[test]
 #[ignore = "slow"]
 fn every_non_random_fault_is_injected_with_the_default_seed() {
-    for path in files() {
-        let plan = plan(&path);
+    for plan in shipped().iter().map(Shipped::plan) {
         let run = plan.runner().run(Seed(1), Recording::Full);
         for rule in run.rules.iter().filter(|rule| !rule.random) {
             assert!(rule.counts.fired > 0, "{}: {} never fires", plan.name, rule.id);
@@ -180,10 +171,8 @@ fn shared_fields(plan: &Plan) -> Vec<&str> {
 
 #[test]
 fn only_a_deduplicating_consumer_survives_a_connector_crash() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/presets/debezium_outbox.ron");
     let run_with = |sets: &[(&str, &str)]| {
-        let mut edited =
-            EditedText::new(std::fs::read_to_string(&file).expect("the file is readable"));
+        let mut edited = EditedText::new(Shipped::named("presets/debezium_outbox").text);
         let dies = r#"[(id: "dies", when: Before(event: Deliver("Broker.Published"), nth: 8), do: Crash(node: Node("relay"), down: "100ms"))]"#;
         for (path, value) in [("faults", dies), ("expect", "Holds")].iter().chain(sets) {
             edited.set(path, value, "").expect("the path exists in the scenario");
@@ -202,10 +191,9 @@ fn only_a_deduplicating_consumer_survives_a_connector_crash() {
 
 #[test]
 fn every_preset_has_a_violating_scenario_and_a_repaired_scenario() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/presets");
     for preset in presets::all() {
         let [surprise, repaired] = ["", "_repaired"]
-            .map(|ending| plan(&folder.join(format!("{}{ending}.ron", preset.name))));
+            .map(|ending| Shipped::named(&format!("presets/{}{ending}", preset.name)).plan());
         for plan in [&surprise, &repaired] {
             assert_eq!(
                 presets::of(&plan.text),

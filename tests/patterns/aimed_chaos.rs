@@ -445,12 +445,9 @@ fn first_failure(file: (&str, &str), seeds: u64) -> Option<String> {
 #[test]
 #[ignore = "slow"]
 fn repaired_systems_fail_under_aimed_chaos_only_with_an_exempt_cause() {
-    let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/system"));
-    let files = folder.expect("the folder exists").map(|entry| {
-        entry.expect("the folder entry is readable").file_name().to_string_lossy().into_owned()
-    });
-    let names: Vec<String> =
-        files.filter_map(|file| Some(file.strip_suffix("_repaired.ron")?.to_owned())).collect();
+    let systems = crate::repository::shipped_where(|it| it.folder() == "system");
+    let names: Vec<&str> =
+        systems.iter().filter_map(|it| it.stem().strip_suffix("_repaired")).collect();
     assert!(names.len() > 30);
     let seeds = amount(1, 20);
     let failures: Vec<String> =

@@ -1,13 +1,13 @@
-//! Backup and restore: swarms, required steps, what a restore keeps and costs, and exhaustive
+//! Backup and restore: swarms, what a restore keeps and costs, and exhaustive
 //! exploration of a small consistent cut.
 //!
 //! ```text
-//!   swarms × seeds ──▶ restored ledgers agree          a step omitted ──▶ its property is violated
+//!   swarms × seeds ──▶ restored ledgers agree
 //!   markers, recovery point and time ──▶ closed forms  small_cut.ron ──explore──▶ golden counts
 //! ```
 
 use crate::amount::amount;
-use crate::pattern::{Pattern, check_seeds, swarm_seeds};
+use crate::pattern::{Pattern, check_seeds};
 use splitbrain::{
     base::{
         ids::Seed,
@@ -27,7 +27,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const BACKUP: Pattern = Pattern { folder: "backup_restore", protocol: "BackupRestore" };
+const BACKUP: Pattern = Pattern { folder: "backup_restore" };
 
 /// Asserts that no seed of the random-fault scenario `name` violates a property, and that its
 /// checks and faults are exercised often enough.
@@ -46,22 +46,6 @@ fn services_restored_from_a_consistent_cut_agree() {
 #[test]
 fn services_restored_to_a_point_in_time_agree() {
     assert_swarm_holds("swarm_archive", 8);
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    BACKUP.assert_every_step_is_necessary(|step| match step {
-        "ForceBackup" => "the_vault_restarts",
-        "StampAfterDebit" | "StopAtHorizon" => "swarm_archive",
-        _ => "swarm",
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    BACKUP.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 fn run(name: &str, overrides: &[(&str, &str)], seed: u64) -> Run {

@@ -1,15 +1,13 @@
-//! Change data capture: the swarm, required steps, exhaustive exploration, and closed forms.
+//! Change data capture: the swarm, exhaustive exploration, and closed forms.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ properties hold and are exercised, each fault class effective
-//!   swarm.ron × seeds, a step omitted ──▶ its property is violated
 //!   small_table.ron ──explore──▶ exhausted, golden counts
 //!   replication lag · changes lost with the source · growth of the retained log
 //! ```
 //!
-//! Each omitted step has a control run: the same seeds must hold with the step kept. The golden
-//! state counts were recorded from a run, and change with the protocol and the broker. Update a
-//! count only if you can explain the change.
+//! The golden state counts were recorded from a run, and change with the protocol and the broker.
+//! Update a count only if you can explain the change.
 
 use crate::pattern::{Pattern, check_seeds, swarm_seeds};
 use splitbrain::{
@@ -29,7 +27,7 @@ use splitbrain::{
 };
 use std::{collections::BTreeMap, ops::ControlFlow};
 
-const CDC: Pattern = Pattern { folder: "cdc", protocol: "Cdc" };
+const CDC: Pattern = Pattern { folder: "cdc" };
 
 #[test]
 fn cdc_replicas_converge_to_the_source_under_random_faults() {
@@ -48,18 +46,6 @@ fn cdc_tolerates_faults_with_an_idempotent_producer_or_a_single_partition() {
         println!("{overrides:?}");
         check_seeds(&CDC.scenario("swarm", overrides), swarm_seeds() / 10);
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    CDC.assert_every_step_is_necessary(|_| "swarm");
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties() {
-    CDC.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the

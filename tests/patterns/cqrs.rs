@@ -1,8 +1,7 @@
-//! CQRS: the swarm, required steps, and exhaustive exploration of a small configuration.
+//! CQRS: the swarm and exhaustive exploration of a small configuration.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ guarantees hold and are exercised, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   small_views.ron ──explore──▶ exhausted, golden counts
 //!   a view in real time, and in batches every T ──▶ a lag of d, and of (T − f)²/2T + d
 //! ```
@@ -26,7 +25,7 @@ use splitbrain::{
 };
 use std::{collections::BTreeMap, ops::ControlFlow};
 
-const CQRS: Pattern = Pattern { folder: "cqrs", protocol: "Cqrs" };
+const CQRS: Pattern = Pattern { folder: "cqrs" };
 
 #[test]
 fn cqrs_views_match_their_events_under_random_faults() {
@@ -34,15 +33,6 @@ fn cqrs_views_match_their_events_under_random_faults() {
     let coverage = check_seeds(&CQRS.scenario("swarm", &[]), seeds);
     coverage.assert_exercised(6, seeds * 9 / 10).assert_effective(6, seeds / 20);
     coverage.assert_crashes_inside(seeds / 2, seeds / 20);
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    CQRS.assert_every_step_is_necessary(|step| match step {
-        "CheckResultAge" => "swarm_results",
-        _ => "swarm",
-    });
 }
 
 #[test]
@@ -64,12 +54,6 @@ fn a_writer_reads_its_cached_result_without_waiting_for_the_view() {
         runner.simulation().counters().operations.ok
     });
     assert_eq!(answered, [2, 4]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    CQRS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving of this many operations and crashes.

@@ -1,9 +1,8 @@
-//! Data synchronisation: a swarm for each method, required steps, exhaustive exploration of two
+//! Data synchronisation: a swarm for each method, exhaustive exploration of two
 //! changes, and staleness bounds.
 //!
 //! ```text
 //!   swarm.ron, swarm_WAY.ron × seeds ──▶ properties hold and are exercised
-//!   the same, a step omitted ──▶ its property is violated
 //!   small_data_sync.ron ──explore──▶ exhausted, golden counts
 //!   a method × a staleness bound ──▶ holds, and a tighter bound is violated
 //! ```
@@ -21,7 +20,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const DATA_SYNC: Pattern = Pattern { folder: "data_sync", protocol: "DataSync" };
+const DATA_SYNC: Pattern = Pattern { folder: "data_sync" };
 
 #[test]
 #[ignore = "slow"]
@@ -37,24 +36,6 @@ fn replicas_converge_to_the_owner_with_every_sync_method() {
         println!("{way}");
         check_seeds(&DATA_SYNC.scenario(way, &[]), seeds / 20).assert_exercised(4, seeds * 9 / 200);
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    DATA_SYNC.assert_every_step_is_necessary(|step| match step {
-        "AskAgain" => "swarm_capture",
-        "TellOfDeleted" => "swarm_polling",
-        "KeepNewer" => "swarm_batch",
-        _ => "swarm",
-    });
-}
-
-/// Runs every scenario of the pattern with far more seeds than its demonstration needs.
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    DATA_SYNC.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the

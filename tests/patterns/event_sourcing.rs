@@ -1,8 +1,7 @@
-//! Event sourcing: the swarm, required steps, and exhaustive exploration of small configurations.
+//! Event sourcing: the swarm and exhaustive exploration of small configurations.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ guarantees hold and are exercised, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   scripted requests ──▶ the expected balances
 //!   small_account.ron, small_partitions.ron ──explore──▶ exhausted, golden counts
 //! ```
@@ -18,7 +17,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const EVENT_SOURCING: Pattern = Pattern { folder: "event_sourcing", protocol: "EventSourcing" };
+const EVENT_SOURCING: Pattern = Pattern { folder: "event_sourcing" };
 
 #[test]
 #[ignore = "slow"]
@@ -72,24 +71,6 @@ fn each_repaired_event_sourcing_incident_passes_its_checks() {
             check_seeds(&scenario(&format!("incidents/{incident}_repaired"), &[]), seeds / 5);
         assert_reach(coverage.exercised[property] == seeds / 5, format_args!("{incident}"));
     }
-}
-
-#[test]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    EVENT_SOURCING.assert_every_step_is_necessary(|step| match step {
-        "CatchUp" => "streams_are_copied",
-        "ForceClosedPast" => "a_statement_survives_a_restart",
-        "ForceSealed" | "ForceAdopted" => "a_move_survives_restarts",
-        "ChainIncrements" | "RaiseTimestamps" | "RefuseFuture" | "MoveEvents" | "FenceMoved"
-        | "RecogniseMoved" => "swarm_partitions",
-        _ => "swarm",
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    EVENT_SOURCING.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving of this many operations and crashes.

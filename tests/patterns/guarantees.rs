@@ -13,12 +13,13 @@
 
 use crate::amount::amount;
 use crate::pattern::{checks_rates, scenario, text, violates};
+use crate::repository::{Shipped, shipped_where};
 use splitbrain::{
     base::ids::Seed,
     engine::api::guarantees::{Exception, ViolationEvidence},
     scenario::registry::Registry,
 };
-use std::{collections::BTreeMap, fs, process::Command};
+use std::{collections::BTreeMap, process::Command};
 
 mod corner_cases;
 mod coverage;
@@ -140,31 +141,14 @@ fn the_run_command_names_the_guarantee_exception_that_covers_a_violation() {
 #[test]
 #[ignore = "slow"]
 fn swarm_scenarios_check_every_guaranteed_property() {
-    let root = format!("{}/scenarios", env!("CARGO_MANIFEST_DIR"));
-    let folders = fs::read_dir(root)
-        .expect("the folder is readable")
-        .map(|entry| entry.expect("the folder entry is readable").path());
-    let files = folders.filter(|path| path.is_dir()).flat_map(|folder| {
-        fs::read_dir(folder)
-            .expect("the folder is readable")
-            .map(|entry| entry.expect("the folder entry is readable").path())
-    });
-    let mut seen = 0;
-    for file in files {
-        let path = file.with_extension("");
-        let parts: Vec<&str> = path.iter().rev().take(2).filter_map(|part| part.to_str()).collect();
-        let [name, folder] = parts[..] else { panic!("{file:?} is not in a folder") };
-        if !name.starts_with("swarm") {
-            continue;
-        }
-        let path = format!("{folder}/{name}");
-        let (plan, text) = (scenario(&path, &[]), text(&path));
+    let swarms = shipped_where(Shipped::is_swarm);
+    assert!(swarms.len() >= 10, "only {} scenarios have random faults", swarms.len());
+    for swarm in swarms {
+        let plan = swarm.plan();
         let results = plan.runner().judge(Seed(1)).1;
-        for property in plan.configured.promised(&|fault| has_fault(&text, fault)) {
+        for property in plan.configured.promised(&|fault| has_fault(&swarm.text, fault)) {
             let is_judged = results.iter().any(|result| result.property == property);
-            assert!(is_judged, "{path} does not check {property}");
+            assert!(is_judged, "{} does not check {property}", swarm.name);
         }
-        seen += 1;
     }
-    assert!(seen >= 10, "expected at least 10 random-fault scenarios, found {seen}");
 }

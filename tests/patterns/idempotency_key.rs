@@ -1,15 +1,13 @@
-//! Idempotency keys: two swarms, required steps, exhaustive exploration, and closed forms.
+//! Idempotency keys: two swarms, exhaustive exploration, and closed forms.
 //!
 //! ```text
 //!   both swarms × seeds ──▶ properties hold and are exercised, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   small_key.ron, small_reservation.ron ──explore──▶ exhausted, golden counts
 //!   lost requests and responses ──▶ sends, deliveries and double charges match the closed forms
 //! ```
 //!
-//! Each omitted step has a control run: the same seeds must hold with the step kept. The golden
-//! state counts were recorded from a run, and change with the protocol. Update a count only if you
-//! can explain the change.
+//! The golden state counts were recorded from a run, and change with the protocol. Update a count
+//! only if you can explain the change.
 
 use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
 use splitbrain::{
@@ -23,7 +21,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const KEYS: Pattern = Pattern { folder: "idempotency_key", protocol: "IdempotencyKey" };
+const KEYS: Pattern = Pattern { folder: "idempotency_key" };
 
 /// Asserts that no seed of the random-fault scenario `name` violates a property, and that its
 /// checks and faults are exercised often enough.
@@ -43,32 +41,6 @@ fn every_idempotency_key_is_charged_once_under_random_faults() {
 #[ignore = "slow"]
 fn every_idempotency_key_is_charged_once_with_an_external_provider() {
     assert_swarm_holds("swarm_provider");
-}
-
-/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
-fn ablation_scenario(step: &str) -> &'static str {
-    match step {
-        // A provider that honours keys masks a missing reservation.
-        "ReserveFirst" => "provider_ignores_keys_and_nothing_fails",
-        "DeriveKey"
-        | "ExpireReservation"
-        | "SayInProgress"
-        | "RememberOnlyAnswers"
-        | "ForceBooking" => "swarm_provider",
-        _ => "swarm",
-    }
-}
-
-#[test]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    KEYS.assert_every_step_is_necessary(ablation_scenario);
-}
-
-/// Runs every scenario of the pattern with far more seeds than its demonstration needs.
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    KEYS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the

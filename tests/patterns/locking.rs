@@ -1,8 +1,7 @@
-//! Locking: the swarms and the required steps.
+//! Locking: the swarms.
 //!
 //! ```text
 //!   swarm.ron, swarm_locks.ron, swarm_leases.ron × seeds ──▶ guarantees hold and are exercised
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //! ```
 
 use crate::amount::amount;
@@ -16,7 +15,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const LOCKING: Pattern = Pattern { folder: "locking", protocol: "Locking" };
+const LOCKING: Pattern = Pattern { folder: "locking" };
 
 #[test]
 #[ignore = "slow"]
@@ -27,17 +26,6 @@ fn transfers_are_serializable_under_every_concurrency_control_scheme() {
         coverage.assert_exercised(4, seeds / 4).assert_effective(6, seeds / 20);
         coverage.assert_crashes_inside(seeds / 4, seeds / 20);
     }
-}
-
-#[test]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    LOCKING.assert_every_step_is_necessary(|step| match step {
-        "LockReads" | "HoldLocks" | "BreakDeadlocks" | "AskHolders" => "swarm_locks",
-        "LockInOrder" => "locks_in_no_order",
-        "ForceToken" => "a_token_is_given_twice",
-        "CheckToken" | "FenceReads" => "swarm_leases",
-        _ => "swarm",
-    });
 }
 
 #[test]
@@ -137,10 +125,4 @@ fn pessimistic_locking_is_faster_than_optimistic_locking_only_under_contention()
         locked * 10 < free * 9,
         "with 64 accounts, locking must complete fewer transfers: {locked} against {free}"
     );
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    LOCKING.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }

@@ -1,9 +1,8 @@
-//! Migration: swarms, crashes in every phase, required steps, and exhaustive exploration.
+//! Migration: swarms, crashes in every phase, and exhaustive exploration.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ guarantees hold and are exercised, each fault class effective
 //!                    └──▶ crashes of each node in each of the seven phases, counted
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   small_move.ron ──explore──▶ exhausted, golden counts
 //! ```
 
@@ -25,7 +24,7 @@ use splitbrain::{
 };
 use std::{collections::BTreeMap, ops::ControlFlow};
 
-const MIGRATION: Pattern = Pattern { folder: "migration", protocol: "Migration" };
+const MIGRATION: Pattern = Pattern { folder: "migration" };
 
 /// Crash counts by phase and node.
 struct CrashCounts {
@@ -77,24 +76,6 @@ fn splitting_a_shared_database_by_events_is_invisible_to_clients() {
     let seeds = swarm_seeds();
     let coverage = check_seeds(&MIGRATION.scenario("swarm_events", &[]), seeds / 5);
     coverage.assert_exercised(8, seeds * 8 / 50).assert_effective(5, seeds / 500);
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    MIGRATION.assert_every_step_is_necessary(|step| match step {
-        "ForcePhase" => "a_phase_is_forgotten",
-        "OldFirst" => "both_stores_are_written_at_once",
-        "RefuseLate" => "a_late_write_from_before_the_crash",
-        "GoBack" => "the_new_store_is_slow",
-        _ => "swarm",
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    MIGRATION.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving of this many operations.

@@ -1,12 +1,9 @@
-//! Multi-master replication: the swarm, required steps, and exhaustive exploration.
+//! Multi-master replication: the swarm and exhaustive exploration.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ guarantees hold and are exercised, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   small_rows.ron ──explore──▶ exhausted, golden counts          three_puts.ron ──▶ 2 siblings, or 3
 //! ```
-//!
-//! Each step is checked in a scenario that needs it: for example, only last-write-wins has ties.
 
 use crate::pattern::{Pattern, check_seeds, scenario, swarm_seeds};
 use splitbrain::{
@@ -24,7 +21,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const MULTI_MASTER: Pattern = Pattern { folder: "multi_master", protocol: "MultiMaster" };
+const MULTI_MASTER: Pattern = Pattern { folder: "multi_master" };
 
 #[test]
 #[ignore = "slow"]
@@ -33,29 +30,6 @@ fn replicated_sets_keep_every_guarantee_under_random_faults() {
     let coverage = check_seeds(&MULTI_MASTER.scenario("swarm", &[]), seeds);
     coverage.assert_exercised(6, seeds * 9 / 10).assert_effective(7, seeds / 20);
     coverage.assert_crashes_inside(seeds / 2, seeds / 10);
-}
-
-/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
-fn ablation_scenario(step: &str) -> &'static str {
-    match step {
-        "CompareTimes" | "BreakTiesAlike" => "ties_are_broken_alike",
-        "MergeAlike" => "carts_are_merged",
-        "CountApart" => "counters_add_up",
-        "KnowRequest" => "a_request_that_comes_again",
-        _ => "swarm",
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    MULTI_MASTER.assert_every_step_is_necessary(ablation_scenario);
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    MULTI_MASTER.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]

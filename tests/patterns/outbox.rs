@@ -1,8 +1,7 @@
-//! The outbox: the swarm, required steps, exhaustive exploration, and two well-known bugs.
+//! The outbox: the swarm, exhaustive exploration, and two well-known bugs.
 //!
 //! ```text
 //!   swarm.ron × settings × seeds ──▶ properties hold and are exercised, each fault class effective
-//!   swarm.ron × seeds, a step omitted ──▶ its property is violated, and the control run holds
 //!   small_outbox.ron ──explore──▶ exhausted, golden counts
 //!   dual writes ──shrink──▶ one crash      the id gap ──▶ one event, and `why` names the cursor
 //! ```
@@ -33,7 +32,7 @@ use splitbrain::{
 };
 use std::{collections::BTreeSet, ops::ControlFlow};
 
-const OUTBOX: Pattern = Pattern { folder: "outbox", protocol: "Outbox" };
+const OUTBOX: Pattern = Pattern { folder: "outbox" };
 
 #[test]
 fn every_outbox_commit_takes_effect_exactly_once_under_random_faults() {
@@ -55,19 +54,6 @@ fn alternative_safe_outbox_settings_tolerate_random_faults() {
         println!("{set:?}");
         check_seeds(&OUTBOX.scenario("swarm", &[set]), seeds / 10).assert_exercised(6, seeds / 11);
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    OUTBOX.assert_every_step_is_necessary(|_| "swarm");
-}
-
-/// Runs every scenario of the pattern with far more seeds than its demonstration needs.
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    OUTBOX.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]

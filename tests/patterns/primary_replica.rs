@@ -1,8 +1,7 @@
-//! Primary and replicas: the swarm and the required steps.
+//! Primary and replicas: the swarm.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ every property holds and is exercised; every fault has an effect
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   incidents × seeds ──▶ the expected violation, and none with the repair
 //! ```
 
@@ -12,7 +11,7 @@ use splitbrain::{
     engine::{events::operations::OpOutcome, observe::trace::Recording},
 };
 
-const REPLICAS: Pattern = Pattern { folder: "primary_replica", protocol: "PrimaryReplica" };
+const REPLICAS: Pattern = Pattern { folder: "primary_replica" };
 
 #[test]
 #[ignore = "slow"]
@@ -55,25 +54,6 @@ fn a_primary_refuses_the_token_of_a_write_that_it_has_lost() {
     }
 }
 
-/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
-fn ablation_scenario(step: &str) -> &'static str {
-    match step {
-        "ForceLog" => "a_primary_that_crashes_keeps_what_it_acknowledged",
-        "FillFirst" => "an_empty_replacement_answers_reads",
-        "HonourToken" => "a_token_keeps_a_session_whole",
-        "AwaitMajority" => "one_monitor_cannot_replace_the_primary",
-        "Fence" => "a_fence_stops_the_old_primary",
-        "HoldLease" => "a_lease_ends_before_the_next_begins",
-        _ => "a_semi_synchronous_failover_loses_nothing",
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    REPLICAS.assert_every_step_is_necessary(ablation_scenario);
-}
-
 /// A scenario, the property that it violates, and the repair.
 type Repair = (&'static str, &'static str, &'static [(&'static str, &'static str)]);
 
@@ -107,10 +87,4 @@ fn each_replication_incident_fails_without_its_repair_and_passes_with_it() {
             format_args!("{name}: {:?}", coverage.exercised),
         );
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    REPLICAS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }

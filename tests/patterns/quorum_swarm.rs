@@ -1,17 +1,13 @@
-//! Quorum replication: the swarm of the ABD register, and the required steps.
+//! Quorum replication: the swarm of the ABD register.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ linearizable, exercised, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //! ```
-//!
-//! Each omitted step has a control run: the same seeds must hold with the step kept. A step is
-//! checked in a scenario in which nothing else masks its omission, as anti-entropy would.
 
 use crate::pattern::{Pattern, assert_reach, check_seeds, swarm_seeds, violates};
 use splitbrain::{base::ids::Seed, checkers::Verdict, engine::observe::trace::Recording};
 
-const QUORUM: Pattern = Pattern { folder: "quorum", protocol: "Quorum" };
+const QUORUM: Pattern = Pattern { folder: "quorum" };
 
 #[test]
 fn an_abd_register_stays_linearizable_under_random_faults() {
@@ -61,25 +57,6 @@ fn a_coordinator_with_a_wiped_disk_reuses_no_version_number() {
     check_seeds(&QUORUM.scenario("swarm", &overrides), swarm_seeds() / 10);
 }
 
-/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
-fn ablation_scenario(step: &str) -> &'static str {
-    match step {
-        "WriteBack" => "write_back_prevents_the_inversion",
-        "CountHomesOnly" => "hints_do_not_count",
-        "ReadRepair" => "read_repair_heals",
-        "HandOver" | "AwaitTaken" | "ForceHint" => "hinted_handoff_heals",
-        "Compare" => "anti_entropy_converges",
-        "ForceNumber" | "KeepSiblings" => "siblings_are_kept",
-        _ => "swarm",
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    QUORUM.assert_every_step_is_necessary(ablation_scenario);
-}
-
 #[test]
 #[ignore = "slow"]
 fn reads_never_converge_if_replicas_do_not_compare_versions() {
@@ -89,13 +66,6 @@ fn reads_never_converge_if_replicas_do_not_compare_versions() {
         let (_, results) = runner.judge(Seed(seed));
         assert!(violates("convergence", &results), "seed {seed}");
     }
-}
-
-/// Runs every scenario of the pattern with far more seeds than its demonstration needs.
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    QUORUM.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]

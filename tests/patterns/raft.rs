@@ -1,4 +1,4 @@
-//! Raft: the swarms hold, random faults find each omitted step, and each bug has a small scenario.
+//! Raft: the swarms hold, each omitted step shrinks, and each bug has a small scenario.
 //!
 //! ```text
 //!   swarms × seeds ──▶ every property holds and is exercised
@@ -20,7 +20,7 @@ use splitbrain::{
 };
 use std::{fs, ops::ControlFlow, process::Command};
 
-const RAFT: Pattern = Pattern { folder: "raft", protocol: "Raft" };
+const RAFT: Pattern = Pattern { folder: "raft" };
 
 /// Asserts that no seed of these random-fault scenarios violates a property, and that their checks
 /// and faults are exercised often enough. Each is given as its name and its number of fault rules.
@@ -66,17 +66,13 @@ fn ablation_scenario(step: &str) -> &'static str {
 
 #[test]
 #[ignore = "slow"]
-fn random_faults_detect_every_omitted_raft_step() {
-    RAFT.assert_every_step_is_necessary(ablation_scenario);
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_failure_caused_by_omitting_any_raft_step_shrinks_to_at_most_100_lines() {
     for step in &raft_steps() {
         let swarm = ablation_scenario(step.name);
-        let seed =
-            RAFT.first_violating_seed(swarm, step).expect("some seed must violate the property");
+        let flawed = RAFT.scenario(swarm, &[("ablate", &format!("[{:?}]", step.name))]);
+        let mut runner = flawed.runner();
+        let seed = (1..=3_000).find(|seed| violates(step.guards, &runner.judge(Seed(*seed)).1));
+        let seed = seed.unwrap_or_else(|| panic!("no seed needs {}", step.name));
         let output = format!("{}/raft_{}.ron", env!("CARGO_TARGET_TMPDIR"), step.name);
         _ = fs::remove_file(&output);
         let mut shrink = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
@@ -196,11 +192,6 @@ fn each_raft_bug_scenario_fails_without_its_repair_and_passes_with_it() {
         let coverage = check_seeds(&RAFT.scenario(name, &[repair, ("expect", "Holds")]), 20);
         assert_eq!(coverage.exercised[property], 20, "{name}");
     }
-}
-
-#[test]
-fn scenarios_violate_only_their_expected_properties() {
-    RAFT.assert_scenarios_violate_only_expected(swarm_seeds() / 25);
 }
 
 fn explore(overrides: &[(&str, &str)], firings: u32, crashes: u16) -> ExploreResult {

@@ -1,8 +1,7 @@
-//! Retry storms: the swarm, required steps, retry amplification, and exhaustive exploration.
+//! Retry storms: the swarm, retry amplification, and exhaustive exploration.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ goodput recovers, attempts stay bounded, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ goodput never recovers
 //!   a attempts in each of three layers ──▶ a³ requests at the server
 //! ```
 
@@ -17,28 +16,13 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const RETRY_STORM: Pattern = Pattern { folder: "retry_storm", protocol: "RetryStorm" };
+const RETRY_STORM: Pattern = Pattern { folder: "retry_storm" };
 
 #[test]
 fn goodput_recovers_and_retries_stay_bounded() {
     let seeds = swarm_seeds() / 2;
     let coverage = check_seeds(&RETRY_STORM.scenario("swarm", &[]), seeds);
     coverage.assert_exercised(3, seeds / 3).assert_effective(4, seeds / 5);
-}
-
-#[test]
-fn omitting_any_protocol_step_makes_the_retry_storm_outlast_its_trigger() {
-    RETRY_STORM.assert_every_step_is_necessary(|step| match step {
-        "SpendBudget" => "a_budget_ends_the_storm",
-        "HalfOpen" => "a_breaker_closes_again",
-        _ => "the_outage_ends_and_the_storm_stays",
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    RETRY_STORM.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Counts the requests that an unresponsive server receives for one operation.

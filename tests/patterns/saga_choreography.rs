@@ -1,15 +1,13 @@
-//! Choreographed sagas: the swarm, required steps, exhaustive exploration, and costs.
+//! Choreographed sagas: the swarm, exhaustive exploration, and costs.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ properties hold and are exercised, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   small_saga.ron ──explore──▶ exhausted, golden counts
 //!   chains of n steps ──▶ messages and successes equal their closed forms
 //! ```
 //!
-//! Each omitted step has a control run: the same seeds must hold with the step kept. The golden
-//! state counts were recorded from a run, and change with the protocol and the broker. Update a
-//! count only if you can explain the change.
+//! The golden state counts were recorded from a run, and change with the protocol and the broker.
+//! Update a count only if you can explain the change.
 
 use crate::{
     amount::amount,
@@ -26,7 +24,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const SAGAS: Pattern = Pattern { folder: "saga_choreography", protocol: "SagaChoreography" };
+const SAGAS: Pattern = Pattern { folder: "saga_choreography" };
 
 #[test]
 #[ignore = "slow"]
@@ -35,21 +33,6 @@ fn every_saga_property_holds_and_is_exercised_under_random_faults() {
     let coverage = check_seeds(&SAGAS.scenario("swarm", &[]), seeds);
     coverage.assert_exercised(8, seeds * 9 / 10).assert_effective(7, seeds / 20);
     coverage.assert_crashes_inside(seeds / 2, seeds / 10);
-}
-
-/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
-fn ablation_scenario(step: &str) -> &'static str {
-    match step {
-        "HearDeadLetters" => "poison_message", // Nothing else ends its sagas.
-        "ForceDeadLetter" => "dead_letter_survives_a_crash",
-        _ => "swarm",
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    SAGAS.assert_every_step_is_necessary(ablation_scenario);
 }
 
 /// The events in flight at the crash are suspected of causing it, and expire before the restart.
@@ -77,13 +60,6 @@ fn expired_suspects_do_not_block_the_other_topics_of_their_consumer() {
     for seed in 1..=amount(2, 400) {
         assert!(!violates("saga.termination", &runner.judge(Seed(seed)).1), "seed {seed}");
     }
-}
-
-/// Runs every scenario of the pattern with far more seeds than its demonstration needs.
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    SAGAS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the

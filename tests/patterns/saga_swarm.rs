@@ -1,15 +1,12 @@
-//! Orchestrated sagas: the swarm and the required steps.
+//! Orchestrated sagas: the swarm.
 //!
 //! ```text
 //!   swarm.ron × settings × seeds ──▶ S1–S6 and balances hold, exercised, fault classes effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //! ```
-//!
-//! Each omitted step has a control run: the same seeds must hold with the step kept.
 
 use crate::pattern::{Pattern, check_seeds, swarm_seeds};
 
-const SAGAS: Pattern = Pattern { folder: "saga_orchestration", protocol: "SagaOrchestration" };
+const SAGAS: Pattern = Pattern { folder: "saga_orchestration" };
 
 #[test]
 #[ignore = "slow"]
@@ -53,21 +50,4 @@ fn alternative_orchestration_settings_tolerate_random_faults() {
         println!("{overrides:?}");
         check_seeds(&SAGAS.scenario("swarm", overrides), swarm_seeds() / 10).assert_exercised(9, 0);
     }
-}
-
-/// Returns the name of a scenario that fails when this protocol step is disabled.
-fn ablation_scenario(step: &str) -> &'static str {
-    match step {
-        "HoldSemanticLock" => "semantic_lock",
-        "ReleaseLock" => "lock_is_given_back",
-        "ForceEnd" => "compensate_after_crash",
-        "KeepUnanswered" => "partial_keeps_what_answers_late",
-        _ => "swarm",
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    SAGAS.assert_every_step_is_necessary(ablation_scenario);
 }

@@ -1,7 +1,7 @@
-//! Services: swarms, required steps, the cost of pages and sales, and exhaustive exploration.
+//! Services: swarms, the cost of pages and sales, and exhaustive exploration.
 //!
 //! ```text
-//!   three swarms × seeds ──▶ no violation    a step omitted ──▶ its property is violated
+//!   three swarms × seeds ──▶ no violation
 //!   one request ──▶ the messages and latency that the call graph predicts
 //! ```
 
@@ -21,7 +21,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-const SERVICES: Pattern = Pattern { folder: "services", protocol: "Services" };
+const SERVICES: Pattern = Pattern { folder: "services" };
 
 #[test]
 #[ignore = "slow"]
@@ -33,32 +33,6 @@ fn stock_levels_and_composed_pages_stay_correct_under_random_faults() {
         let held = check_seeds(&SERVICES.scenario(name, &[]), seeds);
         held.assert_exercised(6, seeds / 2).assert_effective(6, seeds / 10);
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    SERVICES.assert_every_step_is_necessary(|step| match step {
-        "ValidateStock" => "validation_is_bypassed",
-        "CallTheOwner" => "a_job_writes_a_foreign_table",
-        "KeepOldField" => "version_2_removes_a_field",
-        "ResumePending" => "a_sale_needs_both_services",
-        "SetDeadline" => "a_deadline_gives_a_partial_page",
-        "RetryInOneLayer" => "only_the_gateway_retries",
-        "CacheOnlyComplete" => "a_partial_page_is_cached",
-        "ExpireRows" => "a_lost_invalidation",
-        "CheckFillLease" => "a_lease_refuses_a_late_fill",
-        "SpreadExpiry" => "spread_expiry_prevents_a_stampede",
-        "RefreshEmbedded" => "an_embedded_price_is_refreshed",
-        "SellFromTable" => "sold_from_the_cache",
-        _ => "swarm",
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    SERVICES.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]

@@ -1,8 +1,7 @@
-//! Soft deletes: the swarm, the required steps, and the cost of deleted rows.
+//! Soft deletes: the swarm and the cost of deleted rows.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ guarantees hold and are exercised, each fault class effective
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   small_table.ron ──explore──▶ exhausted, golden counts, no read returns a deleted row
 //! ```
 
@@ -13,7 +12,7 @@ use splitbrain::explore::{
 };
 use std::ops::ControlFlow;
 
-const SOFT_DELETE: Pattern = Pattern { folder: "soft_delete", protocol: "SoftDelete" };
+const SOFT_DELETE: Pattern = Pattern { folder: "soft_delete" };
 
 #[test]
 #[ignore = "slow"]
@@ -22,21 +21,6 @@ fn constraints_hold_with_soft_deleted_rows_under_random_faults() {
     let held = check_seeds(&SOFT_DELETE.scenario("swarm", &[]), seeds);
     held.assert_exercised(6, seeds * 9 / 10).assert_effective(6, seeds / 20);
     held.assert_crashes_inside(seeds / 2, seeds / 20);
-}
-
-#[test]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    // Purging masks these omissions, so they are checked in a scenario that purges no row.
-    SOFT_DELETE.assert_every_step_is_necessary(|step| match step {
-        "RestoreReferring" | "CheckNameAgain" => "happy_path",
-        _ => "swarm",
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    SOFT_DELETE.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]

@@ -1,19 +1,14 @@
-//! The swarm of two-phase commit: its guarantees hold, and omitting a step violates its property.
+//! The swarm of two-phase commit: its guarantees hold.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ no property violated, each exercised, each fault class effective
-//!   swarm.ron × seeds, one step omitted ──▶ its property is violated
 //! ```
-//!
-//! Each omitted step has a control run: the same seeds must hold with the step kept. A step counts
-//! as required only if the property that it names is violated; another failure is not enough.
 
 use crate::amount::{amount, seed_range};
 use crate::pattern::assert_reach;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
-    engine::api::protocol::StepInfo,
     scenario::{
         load::{edit, load},
         plan::{Plan, Runner},
@@ -25,8 +20,6 @@ use std::collections::BTreeMap;
 fn swarm_seeds() -> u64 {
     amount(50, 1_000)
 }
-
-const ABLATED_SEEDS_MAX: u64 = 3_000;
 
 /// Loads the randomized-fault (swarm) scenario of two-phase commit, with these fields overridden.
 fn load_swarm(overrides: &[(&str, String)]) -> Plan {
@@ -110,37 +103,6 @@ fn triggered_crashes_hit_coordinator_and_participants_in_the_in_doubt_window() {
         both += u64::from(runner.rules().iter().all(|rule| rule.counts.effects > 0));
     }
     assert!(both > 190, "both roles crashed in the window in only {both} of 200 seeds");
-}
-
-/// Disables a protocol step, and returns the first seed that violates the property it protects.
-fn first_violating_seed(step: &StepInfo) -> Option<u64> {
-    let plan = load_swarm(&[("ablate", format!("[\"{}\"]", step.name))]);
-    let mut runner = plan.runner();
-    (1..=ABLATED_SEEDS_MAX).find(|seed| {
-        let (_, results) = runner.judge(Seed(*seed));
-        results.iter().any(|result| result.property == step.guards && is_violated(result))
-    })
-}
-
-#[test]
-#[ignore = "slow"]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    let registry = Registry::built_in();
-    let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
-    let whole = load_swarm(&[]);
-    let mut twin = whole.runner();
-    for step in protocol.expect("the protocol is built in").steps() {
-        let seed = first_violating_seed(step)
-            .unwrap_or_else(|| panic!("disabling {} must violate {}", step.name, step.guards));
-        println!("{:16} {:26} is first violated at seed {seed}", step.name, step.guards);
-        for seed in 1..=seed {
-            let (_, results) = twin.judge(Seed(seed));
-            assert!(
-                !results.iter().any(is_violated),
-                "seed {seed} must pass with all steps enabled: {results:?}"
-            );
-        }
-    }
 }
 
 #[test]

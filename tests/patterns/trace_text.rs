@@ -4,16 +4,16 @@
 //!   every scenario of a pattern ──first events──▶ no field dump, packed number or node index
 //! ```
 
-use crate::pattern::plan;
+use crate::repository::{Shipped, shipped_where};
 use splitbrain::{
     base::ids::{NodeId, Seed},
     engine::observe::trace::{Recording, TraceKind},
     scenario::plan::Plan,
 };
-use std::{collections::BTreeMap, fs};
+use std::collections::BTreeMap;
 
-/// Folders that contain files other than single scenarios.
-const OTHER_FOLDERS: [&str; 3] = ["presets", "rules", "studies"];
+/// The folders that belong to no pattern.
+const OTHER_FOLDERS: [&str; 2] = ["presets", "rules"];
 
 /// Returns any internal formatting that leaked into a trace message, such as `Debug` syntax or a
 /// raw node index.
@@ -74,20 +74,10 @@ fn collect_unreadable(plan: &Plan, name: &str, events: u64, found: &mut BTreeMap
 #[ignore = "slow"]
 fn traces_of_shipped_scenarios_contain_no_debug_output_or_raw_internal_numbers() {
     let (mut found, mut scenarios) = (BTreeMap::new(), 0);
-    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
-    for folder in fs::read_dir(root).expect("the folder is readable").flatten() {
-        if OTHER_FOLDERS.iter().any(|other| folder.file_name() == *other) {
-            continue;
-        }
-        for file in fs::read_dir(folder.path()).into_iter().flatten().flatten() {
-            let Ok(text) = fs::read_to_string(file.path()) else { continue };
-            let name = file.path().display().to_string();
-            if file.path().extension().is_some_and(|extension| extension == "ron") {
-                let events = if name.contains("swarm") { 3000 } else { 600 };
-                collect_unreadable(&plan(&name, &text, &[]), &name, events, &mut found);
-                scenarios += 1;
-            }
-        }
+    for scenario in shipped_where(|it| !OTHER_FOLDERS.contains(&it.folder())) {
+        let events = if scenario.name.contains("swarm") { 3000 } else { 600 };
+        collect_unreadable(&scenario.plan(), &scenario.name, events, &mut found);
+        scenarios += 1;
     }
     assert!(scenarios > 400, "only {scenarios} scenarios were found");
     assert!(found.is_empty(), "{}", found.into_values().collect::<Vec<_>>().join("\n"));
@@ -95,8 +85,7 @@ fn traces_of_shipped_scenarios_contain_no_debug_output_or_raw_internal_numbers()
 
 /// Runs the first 600 events of a scenario, and returns its trace and its nodes' state as text.
 fn trace_and_state_text(name: &str) -> String {
-    let path = format!("{}/scenarios/{name}.ron", env!("CARGO_MANIFEST_DIR"));
-    let plan = plan(name, &fs::read_to_string(path).expect("the file is readable"), &[]);
+    let plan = Shipped::named(name).plan();
     let mut world = plan.configured.simulation(plan.setup.clone());
     world.reset(Seed(1), Recording::Full);
     while world.counters().events < 600 && world.step() {}

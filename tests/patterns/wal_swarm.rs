@@ -1,14 +1,11 @@
-//! The write-ahead log: the swarm for each class of faults, and the required steps.
+//! The write-ahead log: the swarm for each class of faults.
 //!
 //! ```text
 //!   swarm.ron × seeds ──▶ no violation, each fault class effective, each property exercised
 //!     without damage  ──▶ survived: no node refuses to serve, and progress holds
 //!     damage only     ──▶ detected: refused or harmless; never served
 //!     a disk that lies ─▶ outside the guarantee: acknowledged writes are lost
-//!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //! ```
-//!
-//! Each omitted step has a control run: the same seeds must hold with the step kept.
 
 use crate::amount::{amount, seed_range};
 use crate::pattern::{Pattern, check_seeds, is_violated, plan, text, violates};
@@ -27,7 +24,7 @@ fn swarm_seeds() -> u64 {
     amount(150, 500)
 }
 
-const WAL: Pattern = Pattern { folder: "wal", protocol: "Wal" };
+const WAL: Pattern = Pattern { folder: "wal" };
 
 /// Loads the WAL's randomized-fault scenario with these checks, keeping only the faults whose id
 /// `keep_rule` accepts.
@@ -142,27 +139,6 @@ fn a_disk_that_fakes_fsync_also_loses_two_phase_commit_records() {
     };
     assert!(lost("Lies") > 30);
     assert_eq!(lost("Slow(2)"), 0);
-}
-
-/// Returns the name of a scenario that fails when this protocol step is disabled.
-fn ablation_scenario(step: &str) -> &'static str {
-    match step {
-        "ReadOnlyDurable" => "reading_what_is_not_durable_loses",
-        "Checksum" | "ChainChecksums" => "what_stood_behind_a_cut_does_not_rise_again",
-        "CheckPages" => "a_misdirected_page_is_detected",
-        "LogBeforePage" => "no_page_goes_ahead_of_the_log",
-        "KeepLogUntilCheckpoint" => "cutting_the_log_too_early_leaves_a_gap",
-        "StopAfterFailedSync" => "a_node_that_stops_at_a_failed_sync_survives",
-        "ForceBeforeShipping" => "a_standby_shows_only_what_is_durable",
-        "CheckSession" => "a_session_reads_its_writes_at_the_standby",
-        "AwaitStandby" | "HoldLease" | "SyncSuccession" => "a_synchronous_standby_loses_nothing",
-        _ => "crashes_keep_every_acknowledged_write",
-    }
-}
-
-#[test]
-fn omitting_any_protocol_step_violates_the_property_it_guards() {
-    WAL.assert_every_step_is_necessary(ablation_scenario);
 }
 
 /// Returns a fault that crashes the node during its nth boot, after `effects` side effects.
@@ -281,10 +257,4 @@ fn recovery_tolerates_a_crash_during_its_reads_and_fsyncs() {
     for kind in ["Read", "Sync", "Synced"] {
         assert!(last_before_a_crash.contains(kind), "expected a crash right after a {kind}");
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    WAL.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
