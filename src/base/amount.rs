@@ -1,13 +1,14 @@
 //! How much work a test does, and on which seeds. The tests under `tests/` share this file.
 //!
 //! ```text
-//!   SPLITBRAIN_AMOUNT=quick|full ──▶ amount(quick, full)      `cargo test` is quick, a part is full
+//!   SPLITBRAIN_AMOUNT=quick|full ──▶ amount(quick, full)      `cargo test` is quick, the long checks are full
 //!   SPLITBRAIN_FIRST_SEED=N      ──▶ seed_range, rng_seed     the soak sets it
 //! ```
 //!
 //! Both are read when the tests run, so one build serves every amount. A test that takes its seeds
 //! from here must pass on any seeds. It may check its reach, such as how often a rare case occurs,
-//! only if `has_fixed_seeds`, because other seeds can miss such a bound by chance.
+//! only if `has_fixed_seeds`, because other seeds can miss such a bound by chance. A bound on
+//! the cases that a law excuses holds on all seeds: see `allowance`.
 
 #![allow(dead_code, reason = "each test program uses only some of these functions")]
 
@@ -41,6 +42,14 @@ pub(crate) fn amount<T>(quick: T, full: T) -> T {
 /// Whether the tests run their usual seeds.
 pub(crate) fn has_fixed_seeds() -> bool {
     FIRST_SEED.is_none()
+}
+
+/// Returns how many of `sample` cases may be exceptions, if at most `percent` of all cases are. New
+/// seeds are a random sample, so they get three standard deviations more.
+pub(crate) fn allowance(percent: usize, sample: usize) -> usize {
+    let deviations = (9 * sample * percent * (100 - percent)).isqrt() / 100;
+    let margin = if has_fixed_seeds() { 0 } else { deviations };
+    sample * percent / 100 + margin
 }
 
 /// Returns `count` consecutive seeds, usually from 1.

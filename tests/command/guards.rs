@@ -4,12 +4,9 @@
 //!   shrink --guard ──▶ guard.ron ──▶ sweep · run · check · merge · shrink · testing::Sweep
 //! ```
 //!
-//! `law` states that rule for any bug. This file tests what the commands say about a guard.
+//! `laws::guards` states that rule for any bug. This file tests what the commands say about a guard.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-
-pub(crate) mod law;
-pub(crate) mod shipped;
 
 use crate::{
     programs::{Folder, assert_contains},

@@ -31,6 +31,8 @@ mod invariants;
 mod javascript;
 mod kept;
 mod latency;
+#[path = "../common/laws/mod.rs"]
+mod laws;
 mod libraries;
 mod log_formats;
 mod lsp;

@@ -125,7 +125,7 @@ fn the_bug_in_the_example_protocol_is_found_shrunk_explained_and_fixed() {
 #[test]
 #[ignore = "slow"]
 fn the_law_of_stories_holds_for_the_example_bug() {
-    BOX_OFFICE.check_stories(&[crate::story::law::Case::new(PLANTED, 1..1_001)]);
+    BOX_OFFICE.check_laws(&[crate::laws::Case::new(PLANTED, 1..1_001)]);
 }
 
 #[test]

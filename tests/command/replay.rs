@@ -119,19 +119,6 @@ fn replay_json(path: &str) -> (Option<i32>, Value) {
     (output.code, value.unwrap_or_else(|_| panic!("{path}: {}", output.stderr)))
 }
 
-fn collect_scenarios(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() && !path.ends_with("studies") {
-            collect_scenarios(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "ron")
-            && !path.ends_with("splitbrain.ron")
-        {
-            found.push(path);
-        }
-    }
-}
-
 /// Loads the scenario at `path`, with the overrides `sets`.
 fn plan(path: &str, sets: &[(&str, &str)]) -> Plan {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap();
@@ -168,12 +155,9 @@ fn verdict(run: &Run, property: &str) -> &'static str {
 #[test]
 #[ignore = "slow"]
 fn every_recorded_scenario_replays_with_an_identical_trace() {
-    let mut files = Vec::new();
-    collect_scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
-    assert!(files.len() > 10);
-    for file in files {
-        let name = format!("{}.all.run", file.file_stem().unwrap().to_str().unwrap());
-        let path = record_run(&name, file.to_str().unwrap(), &["--seed", "3"]);
+    for scenario in crate::repository::shipped() {
+        let name = format!("{}.all.run", scenario.stem());
+        let path = record_run(&name, &scenario.path(), &["--seed", "3"]);
         let (code, output) = replay_json(&path);
         assert_eq!((code, &output["same"]), (Some(0), &Value::from(true)), "{output}");
         assert_eq!(output["seed"], "3");

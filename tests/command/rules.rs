@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::repository::read_file;
+use crate::repository::{Shipped, shipped_where};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
@@ -84,20 +85,16 @@ fn every_listed_event_occurs_in_a_shipped_scenario_of_its_protocol() {
     let folder = Folder::new("listed");
     let general = ["request", "response", "node.crashed", "node.booted", "faults.ended"];
     // `Relay` has no swarm, and the events of `System` depend on the scenario.
-    let groups =
-        fs::read_dir(Path::new(ROOT).join("scenarios")).unwrap().map(|entry| entry.unwrap().path());
-    let groups =
-        groups.filter(|entry| entry.join("swarm.ron").exists() && !entry.ends_with("system"));
+    let swarms = shipped_where(|it| it.stem() == "swarm" && it.folder() != "system");
     let mut missing = Vec::new();
-    for group in groups {
-        let mut files: Vec<_> =
-            fs::read_dir(&group).unwrap().map(|entry| entry.unwrap().path()).collect();
-        files.sort_by_key(|file| (!file.ends_with("swarm.ron"), file.clone()));
+    for group in swarms.iter().map(Shipped::folder) {
+        let mut scenarios = shipped_where(|it| it.folder() == group);
+        scenarios.sort_by_key(|it| it.stem() != "swarm");
         let mut unseen: Option<BTreeSet<String>> = None;
-        for file in files {
-            fs::copy(&file, folder.0.join("scenario.ron")).unwrap();
+        for scenario in scenarios {
+            folder.write("scenario.ron", &scenario.text);
             let scans =
-                file.ends_with("soft_delete/swarm.ron").then_some("--set workload.audits=5%");
+                (scenario.name == "soft_delete/swarm").then_some("--set workload.audits=5%");
             let events = folder.json(&format!("events scenario.ron {}", scans.unwrap_or_default()));
             let absent = events.iter().filter(|event| event["count"] == 0);
             let absent = absent.map(|event| event["name"].as_str().unwrap().to_owned());
@@ -109,8 +106,7 @@ fn every_listed_event_occurs_in_a_shipped_scenario_of_its_protocol() {
                 break;
             }
         }
-        missing
-            .extend(unseen.unwrap().into_iter().map(|name| format!("{}: {name}", group.display())));
+        missing.extend(unseen.unwrap().into_iter().map(|name| format!("{group}: {name}")));
     }
     assert_eq!(missing, [""; 0]);
 }

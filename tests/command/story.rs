@@ -7,9 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod deliveries;
-pub(crate) mod law;
 mod mechanisms;
-mod shipped;
 mod slices;
 
 use std::{fs, path::Path, process::Command};

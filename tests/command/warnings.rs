@@ -9,17 +9,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::repository::{Shipped, shipped_where};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{EndOfRun, Verdict},
     engine::observe::trace::Recording,
     scenario::{load::load, plan::Plan, registry::Registry},
 };
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{fs, path::PathBuf, process::Command};
 
 /// Clients use up their three attempts within 130 ms, then wait for the rest of the default 2 s.
 const IDLE_CLIENTS: &str = r#"Scenario(
@@ -136,14 +133,9 @@ fn load_with(text: &str, sets: &[(&str, &str)]) -> Plan {
     load(&Registry::built_in(), "t", &edited).unwrap()
 }
 
-/// Returns the texts of the bundled `swarm*.ron` scenarios, which inject random faults into each
-/// protocol.
+/// Returns the texts of the scenarios that inject random faults into each protocol.
 fn swarms() -> Vec<String> {
-    let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
-    let folders = entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"));
-    let files = folders.flat_map(|folder| entries(&folder.path()));
-    let swarms = files.filter(|file| file.file_name().to_string_lossy().starts_with("swarm"));
-    swarms.map(|file| fs::read_to_string(file.path()).unwrap()).collect()
+    shipped_where(Shipped::is_swarm).into_iter().map(|swarm| swarm.text).collect()
 }
 
 /// The checks that do not apply to a protocol although its runs exercise them.

@@ -8,6 +8,7 @@ mod ablate;
 #[path = "../../src/base/amount.rs"]
 mod amount;
 mod boundary;
+mod corpus;
 mod explore;
 mod explorer;
 #[path = "../common/faulty.rs"]
@@ -15,6 +16,8 @@ mod explorer;
 mod faulty;
 mod fingerprints;
 mod invariants;
+#[path = "../common/laws/mod.rs"]
+mod laws;
 mod matrix;
 mod model;
 mod panics;

@@ -8,16 +8,14 @@ mod mutants;
 mod planted_mutants;
 mod risks;
 
+use crate::repository::shipped_where;
 use crate::why::commands::{json, scratch, shell, stdout};
 use serde_json::{Value, json};
 use splitbrain::{
     base::{digest::hash_text, text::source::SyntaxNode},
     search::seeds::SEEDS_PER_BLOCK,
 };
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::fs;
 
 const RIDES: &str = r#"Scenario(
     title: "Drivers accept rides",
@@ -47,16 +45,11 @@ const RIDES: &str = r#"Scenario(
 
 /// Returns the name and text of each bundled scenario that uses SQL and expects a violation.
 pub(crate) fn failing_sql_scenarios() -> Vec<(String, String)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
-    let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let read = |path: PathBuf| {
-        (path.file_stem().unwrap().to_str().unwrap().to_owned(), fs::read_to_string(&path).unwrap())
-    };
-    let mut scenarios: Vec<_> = files.map(read).collect();
-    scenarios.retain(|(_, text)| text.contains("Sql(") && text.contains("expect: Violates"));
-    scenarios.sort();
+    let scenarios = shipped_where(|it| {
+        it.folder() == "system" && it.text.contains("Sql(") && it.expects_violation()
+    });
     assert!(scenarios.len() >= 16);
-    scenarios
+    scenarios.iter().map(|it| (it.stem().to_owned(), it.text.clone())).collect()
 }
 
 /// Returns a syntax node and all its descendants, in source order.
@@ -460,25 +453,15 @@ fn is_about_a_risk(warning: &str) -> bool {
 #[test]
 #[ignore = "slow"]
 fn shipped_scenarios_that_are_meant_to_hold_have_no_mistake_and_few_untested_risks() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let files =
-        fs::read_dir(folder).unwrap().filter_map(|entry| fs::read_dir(entry.unwrap().path()).ok());
-    let (mut count, mut findings) = (0, Vec::new());
-    for path in files.flatten().map(|entry| entry.unwrap().path()).filter(|path| path.is_file()) {
-        let text = fs::read_to_string(&path).unwrap();
-        if text.contains("protocol: System(")
-            && !text.contains("expect: Violates")
-            && !text.contains("Study(")
-        {
-            let result = sweep(&text, 20);
-            let all = [gaps(&result, "warning"), gaps(&result, "inconclusive")].concat();
-            findings.extend(
-                all.into_iter()
-                    .filter(|gap| gap.contains("intended"))
-                    .map(|gap| (path.clone(), gap)),
-            );
-            count += 1;
-        }
+    let systems =
+        shipped_where(|it| it.text.contains("protocol: System(") && !it.expects_violation());
+    let count = systems.len();
+    let mut findings = Vec::new();
+    for system in &systems {
+        let result = sweep(&system.text, 20);
+        let all = [gaps(&result, "warning"), gaps(&result, "inconclusive")].concat();
+        let intended = all.into_iter().filter(|gap| gap.contains("intended"));
+        findings.extend(intended.map(|gap| (&system.name, gap)));
     }
     let (risks, mistakes): (Vec<_>, Vec<_>) =
         findings.iter().partition(|(_, gap)| is_about_a_risk(gap));

@@ -4,20 +4,22 @@
 //!   correct system ──plant a bug──▶ failing seed ─┬─ run ──▶ the planted steps, and little else
 //!                                                 └─ why ──▶ a real repair, and no false fix
 //! ```
+//!
+//! `corpus` asks `why`, and passes its answer to `refuted_fixes`.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 pub(crate) mod generator;
 
 use crate::{
-    amount::{amount, has_fixed_seeds, rng_seed},
-    parallel::map_in_parallel,
+    amount::{amount, rng_seed},
     why::{
-        commands::{json, scratch, stdout},
+        commands::{scratch, stdout},
         standards::fixes_failing_under_load,
     },
 };
 use generator::{Planted, plant};
+use serde_json::Value;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::Verdict,
@@ -56,7 +58,7 @@ fn failing_seed(plan: &Plan, mut seeds: Range<u64>) -> Option<u64> {
 }
 
 /// Saves the broken system, and returns `'PATH@SEED'` for a run that fails only because of its bug.
-fn failing_run(number: u64, planted: &Planted, purpose: &str) -> String {
+fn failing_run(number: u64, planted: &Planted) -> String {
     let seed = failing_seed(&plan(&planted.broken, &[]), 1..200)
         .unwrap_or_else(|| panic!("no seed fails:\n{}", planted.broken));
     assert_eq!(
@@ -65,7 +67,7 @@ fn failing_run(number: u64, planted: &Planted, purpose: &str) -> String {
         "{}",
         planted.correct
     );
-    let file = scratch(&format!("planted_{purpose}_{number}.ron"));
+    let file = scratch(&format!("planted_{number}.ron"));
     fs::write(&file, &planted.broken).unwrap();
     format!("'{}@{seed}'", file.display())
 }
@@ -79,8 +81,7 @@ fn the_story_of_a_planted_bug_has_its_steps_and_little_unrelated_work() {
     let mut unrelated = 0;
     for number in numbers.clone() {
         let planted = plant(number);
-        let output_text =
-            stdout(&format!("splitbrain run {}", failing_run(number, &planted, "story")));
+        let output_text = stdout(&format!("splitbrain run {}", failing_run(number, &planted)));
         let below = output_text
             .lines()
             .skip_while(|line| !line.starts_with("VIOLATED"))
@@ -123,45 +124,19 @@ fn serial_successes(planted: &Planted, system: &str, fix: &Overrides) -> Vec<boo
     run.history.iter().map(|call| matches!(call.ending, Some((_, OpOutcome::Ok(_))))).collect()
 }
 
-/// Runs `splitbrain why` on a generated buggy system. Returns the top suggestion if it is not a
-/// known repair, and each claimed fix that fails on other seeds or changes a response.
-fn check_fixes(number: u64) -> (Option<String>, Vec<String>) {
-    let planted = plant(number);
-    let result = json(&format!(
-        "splitbrain why {} -j 1 {}",
-        failing_run(number, &planted, "why"),
-        amount("--budget 600", "")
-    ));
-    let first = result["repair"]["change"].as_str().unwrap_or("no fix");
-    let is_repair = planted.repairs.iter().any(|repair| first.contains(repair));
-    let expected = serial_successes(&planted, &planted.correct, &[]);
+/// Describes each fix that `why` claims, and that fails on other seeds or changes a response.
+pub(crate) fn refuted_fixes(planted: &Planted, result: &Value) -> Vec<String> {
+    let expected = serial_successes(planted, &planted.correct, &[]);
+    let mut refuted = fixes_failing_under_load(&planted.broken, result);
     let changes = result["causes"].as_array().unwrap().iter();
-    let fixes = changes.filter(|change| change["fix"]["status"] == "fixes");
-    let refuted = fixes.filter_map(|fix| {
+    for fix in changes.filter(|change| change["fix"]["status"] == "fixes") {
         let sets: Vec<(String, String)> = serde_json::from_value(fix["sets"].clone()).unwrap();
         let further = 1_000_000..1_000_000 + amount(10, 200);
-        let failure = failing_seed(&plan(&planted.broken, &sets), further)
-            .map(|seed| format!("fails in seed {seed}"));
-        let change = (serial_successes(&planted, &planted.broken, &sets) != expected)
-            .then(|| "changes an answer".to_owned());
-        failure
-            .or(change)
-            .map(|fault| format!("{number} {:?}: {} {fault}", planted.bug, fix["change"]))
-    });
-    let overloaded = fixes_failing_under_load(&planted.broken, &result);
-    let refuted = refuted.chain(overloaded.iter().map(|fix| format!("{number}: {fix}")));
-    ((!is_repair).then(|| format!("{number} {:?}: {first}", planted.bug)), refuted.collect())
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_first_fix_of_a_planted_bug_is_a_real_repair_and_no_fix_is_false() {
-    let numbers: Vec<_> = generator_seeds(amount(6, 12)).collect();
-    let (missed, refuted): (Vec<_>, Vec<_>) =
-        map_in_parallel(&numbers, |number| check_fixes(*number)).into_iter().unzip();
-    let (missed, refuted) = (missed.into_iter().flatten().collect::<Vec<_>>(), refuted.concat());
-    let count = numbers.len();
-    println!("{} of {count} first fixes are no real repair: {missed:#?}", missed.len());
-    assert!(refuted.is_empty(), "{refuted:#?}");
-    assert!(!has_fixed_seeds() || 5 * missed.len() <= count);
+        if let Some(seed) = failing_seed(&plan(&planted.broken, &sets), further) {
+            refuted.push(format!("{} fails in seed {seed}", fix["change"]));
+        } else if serial_successes(planted, &planted.broken, &sets) != expected {
+            refuted.push(format!("{} changes an answer", fix["change"]));
+        }
+    }
+    refuted
 }

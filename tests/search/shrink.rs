@@ -6,6 +6,7 @@
 
 use crate::amount::amount;
 use crate::repository::read_file;
+use crate::repository::{Shipped, shipped_where};
 use splitbrain::{
     base::{
         ids::Seed,
@@ -34,10 +35,7 @@ use splitbrain::{
         shrink::{CapturedRun, ShrinkContext, ShrinkError, ShrinkResult, shrink, shrink_draft},
     },
 };
-use std::{
-    ops::Range,
-    path::{Path, PathBuf},
-};
+use std::ops::Range;
 
 const SWARM: &str = "scenarios/two_phase_commit/swarm.ron";
 
@@ -190,21 +188,9 @@ fn normalized_events(run: &Run) -> Vec<(Time, TraceKind, Endpoint, Endpoint, &st
 
 /// Loads the bundled scenarios of two-phase commit, quorum replication and the write-ahead log.
 fn shipped() -> Vec<Plan> {
-    let home = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let mut files = Vec::new();
-    for protocol in ["two_phase_commit", "quorum", "wal"] {
-        let folder = std::fs::read_dir(home.join(protocol)).expect("the folder is readable");
-        files.extend(folder.map(|entry| entry.expect("the folder entry is readable").path()));
-    }
-    files.sort();
-    files.retain(|path| path.extension().is_some_and(|extension| extension == "ron"));
-    let load = |path: &PathBuf| {
-        let text = std::fs::read_to_string(path).expect("the file is readable");
-        let name =
-            path.file_stem().expect("the path has a file name").to_string_lossy().into_owned();
-        load(&Registry::built_in(), &name, &EditedText::new(text)).expect("the scenario is valid")
-    };
-    files.iter().map(load).collect()
+    let scenarios =
+        shipped_where(|it| ["two_phase_commit", "quorum", "wal"].contains(&it.folder()));
+    scenarios.iter().map(Shipped::plan).collect()
 }
 
 /// Saves each seed's run as a scenario without randomness, and replays it. Returns the first
@@ -317,7 +303,7 @@ fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
 
 /// Runs a seed of a bundled scenario, and returns its first failure and the result of shrinking it.
 fn shrink_shipped(name: &str, seed: Seed, runs_max: u32) -> (Fingerprint, ShrinkResult) {
-    let plan = shipped().into_iter().find(|plan| plan.name == name).expect(name);
+    let plan = Shipped::named(name).plan();
     let found = CapturedRun::of(&plan, seed, &run_uncaught).fingerprints();
     let target = found.into_iter().next().expect("the run fails");
     let registry = Registry::built_in();
@@ -329,7 +315,7 @@ fn shrink_shipped(name: &str, seed: Seed, runs_max: u32) -> (Fingerprint, Shrink
 #[test]
 #[ignore = "slow"]
 fn a_failure_with_immediate_client_retries_can_be_shrunk() {
-    let (target, shrunk) = shrink_shipped("partial_quorums_are_stale", Seed(1), 5_000);
+    let (target, shrunk) = shrink_shipped("quorum/partial_quorums_are_stale", Seed(1), 5_000);
     assert!(has_failure(&shrunk.draft, &target), "{}", shrunk.draft.text());
     assert!(shrunk.draft.operations.len() <= 6, "{}", shrunk.draft.text());
 }
@@ -351,7 +337,7 @@ fn a_partition_with_an_empty_side_can_be_shrunk() {
 #[test]
 #[ignore = "slow"]
 fn shrinking_keeps_a_partition_instead_of_many_individual_message_losses() {
-    for name in ["partition", "strict_quorum_waits"] {
+    for name in ["two_phase_commit/partition", "quorum/strict_quorum_waits"] {
         let (target, shrunk) = shrink_shipped(name, Seed(1), 5_000);
         let text = shrunk.draft.text();
         assert!(!shrunk.cut_short && has_failure(&shrunk.draft, &target), "{text}");
@@ -389,9 +375,7 @@ fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
 #[test]
 #[ignore = "slow"]
 fn a_run_saved_as_a_scenario_keeps_its_crash_points_if_nodes_message_themselves() {
-    let cut = "siblings_are_kept";
-    let plan =
-        shipped().into_iter().find(|plan| plan.name == cut).expect("the bundled scenario exists");
+    let plan = Shipped::named("quorum/siblings_are_kept").plan();
     assert_eq!(frozen_run_differences(&plan, 1..40), [""; 0]);
 }
 

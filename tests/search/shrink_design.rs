@@ -7,9 +7,12 @@
 mod audit;
 mod backoff;
 
+pub(crate) use audit::Audit;
+
 use crate::amount::{amount, has_fixed_seeds};
 use crate::property_tests::seeded;
-use audit::{Audit, FAULTS_REPLACED};
+use crate::repository::{Shipped, shipped_where};
+use audit::FAULTS_REPLACED;
 use proptest::{collection::vec, num, test_runner::TestRunner};
 use splitbrain::{
     base::{
@@ -36,13 +39,11 @@ use splitbrain::{
 };
 use std::{
     cell::Cell,
-    fs,
     panic::{AssertUnwindSafe, catch_unwind},
-    path::{Path, PathBuf},
 };
 
 /// Runs `work`, and returns the panic message as an error if it panics.
-fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
+pub(crate) fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
@@ -52,38 +53,6 @@ fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
 fn load_text(registry: &Registry, text: &str) -> Plan {
     load(registry, "scenario", &EditedText::new(text))
         .unwrap_or_else(|error| panic!("{:?}\n{text}", error.mistakes))
-}
-
-fn scenarios() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios")
-}
-
-fn shipped_text(name: &str) -> String {
-    fs::read_to_string(scenarios().join(name).with_extension("ron")).expect(name)
-}
-
-/// Loads each bundled scenario that expects a violation, and returns it with its name.
-fn shipped_failures(registry: &Registry) -> Vec<(String, Plan)> {
-    let list = |folder: &Path| {
-        let entries = fs::read_dir(folder).expect("the folder is readable");
-        entries.map(|entry| entry.expect("the folder entry is readable").path()).collect::<Vec<_>>()
-    };
-    let folders = list(&scenarios()).into_iter();
-    let folders = folders.filter(|folder| folder.is_dir() && !folder.ends_with("studies"));
-    let mut files: Vec<PathBuf> = folders.flat_map(|folder| list(&folder)).collect();
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "ron"));
-    files.sort();
-    let to_failure = |file: &PathBuf| {
-        let text = fs::read_to_string(file).expect("the file is readable");
-        let plan = text.contains("expect: Violates").then(|| load_text(registry, &text))?;
-        let name = file
-            .strip_prefix(scenarios())
-            .expect("the path is below `scenarios`")
-            .display()
-            .to_string();
-        (!plan.expect.violations().is_empty()).then_some((name, plan))
-    };
-    files.iter().filter_map(to_failure).collect()
 }
 
 /// Returns the first seed up to `seed_max` that fails.
@@ -114,9 +83,9 @@ fn shrink_and_audit(
     let shrunk = &load_text(registry, &result.draft.text());
     let replayed = CapturedRun::of(shrunk, Seed(1), &catch);
     assert!(replayed.fails_with(&target), "{}", result.draft.text());
-    let (property, draft) = (target.property.as_str(), &result.draft);
+    let property = target.property.as_str();
     let (original_run, shrunk_run) = (&captured.run, &replayed.run);
-    let audit = Audit { registry, property, original, original_run, draft, shrunk, shrunk_run };
+    let audit = Audit { registry, property, original, original_run, shrunk, shrunk_run };
     let problems = audit.problems();
     Ok((result, problems))
 }
@@ -128,39 +97,6 @@ fn shrink_audited(text: &str, seed: Seed) -> Draft {
     let (result, problems) = shrunk.expect("the failure can be shrunk");
     assert_eq!(problems, [""; 0], "{}", result.draft.text());
     result.draft
-}
-
-/// Shrinks every `stride`th bundled failing scenario, and asserts that shrinking did not change the
-/// system under test. Returns the number of scenarios shrunk.
-fn audit_shipped(first: usize, stride: usize) -> usize {
-    let registry = Registry::built_in();
-    let (mut count, mut problems) = (0, Vec::new());
-    for (name, plan) in shipped_failures(&registry).iter().skip(first).step_by(stride) {
-        // Some failures are so rare that only the explorer finds them.
-        let Some(seed) = failing_seed(plan, 300) else { continue };
-        count += 1;
-        match shrink_and_audit(&registry, plan, seed, 5_000) {
-            Ok((result, found)) => {
-                println!("{name}@{seed}: {:?} in {} runs", result.draft.size(), result.runs);
-                problems.extend(found.iter().map(|problem| format!("{name}@{seed}: {problem}")));
-            }
-            Err(error) => problems.push(format!("{name}@{seed}: {error}")),
-        }
-    }
-    assert!(problems.is_empty(), "{}", problems.join("\n"));
-    count
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_sample_of_shipped_failures_shrinks_to_runs_that_the_original_settings_allow() {
-    assert!(audit_shipped(3, 10) >= 20);
-}
-
-#[test]
-#[ignore = "slow"]
-fn every_shipped_failure_shrinks_to_a_run_that_the_original_settings_allow() {
-    assert!(audit_shipped(0, 1) >= 220);
 }
 
 /// Returns a random RON value for a count, boolean, duration or enum setting, and `None` otherwise.
@@ -209,13 +145,13 @@ fn is_refused_for_its_length(registry: &Registry, plan: &Plan, seed: Seed) -> bo
 #[ignore = "slow"]
 fn failures_under_random_settings_shrink_to_runs_that_those_settings_allow() {
     let registry = Registry::built_in();
-    let shipped = shipped_failures(&registry);
+    let shipped = shipped_where(Shipped::expects_violation);
     let cases = amount(3, 20);
     let audited = Cell::new(0);
     let draws = (0..shipped.len(), vec((num::u64::ANY, num::u64::ANY), 4));
     let config = proptest::test_runner::Config { max_shrink_iters: 0, ..seeded(cases) };
     let outcome = TestRunner::new(config).run(&draws, |(index, settings)| {
-        let original = &shipped[index].1;
+        let original = &shipped[index].plan();
         let plan = settings.into_iter().fold(None, |plan: Option<Plan>, (which, random)| {
             with_random_setting(&registry, plan.as_ref().unwrap_or(original), which, random)
                 .or(plan)
@@ -243,19 +179,20 @@ fn failures_under_random_settings_shrink_to_runs_that_those_settings_allow() {
 #[test]
 #[ignore = "slow"]
 fn shrinking_leaves_protocol_settings_unchanged() {
-    let lease = shrink_audited(&shipped_text("locking/a_paused_holder_writes_late"), Seed(1));
+    let lease =
+        shrink_audited(&Shipped::named("locking/a_paused_holder_writes_late").text, Seed(1));
     assert_eq!(
         lease.protocol,
         r#"Locking(workers: 2, scheme: Leases, lease: "100ms", think: "20ms")"#
     );
-    let view = shrink_audited(&shipped_text("cqrs/a_view_is_behind_its_reader"), Seed(1));
+    let view = shrink_audited(&Shipped::named("cqrs/a_view_is_behind_its_reader").text, Seed(1));
     assert_eq!(load_text(&Registry::built_in(), &view.text()).catalog.nodes.len(), 2);
 }
 
 #[test]
 #[ignore = "slow"]
 fn shrinking_does_not_replace_an_outage_with_a_burst_of_requests() {
-    let text = shipped_text("retry_storm/the_outage_ends_and_the_storm_stays");
+    let text = Shipped::named("retry_storm/the_outage_ends_and_the_storm_stays").text;
     let registry = Registry::built_in();
     let shrunk = shrink_and_audit(&registry, &load_text(&registry, &text), Seed(1), 300);
     let (ShrinkResult { draft, before, .. }, problems) = shrunk.expect("the failure can be shrunk");

@@ -1,42 +1,25 @@
-//! Stories agree with the trace, and with what shrinking shows a failure to need.
+//! Stories and diagrams agree with the trace. `corpus` applies these checks to every failure.
 //!
 //! ```text
-//!   shipped failures · omitted steps under random faults · planted bugs ──▶ story ──▶ the trace
-//!                                                              ├──▶ its diagram ──▶ the order of causes
-//!                                                              └──shrink──▶ story ──▶ all that was kept
+//!   a failing run ──▶ story ──▶ the trace            its diagram ──▶ the order of causes
+//!   its shrunk run ──▶ story ──▶ all that was kept
 //! ```
 //!
 //! The checks read the printed lines, so they share no code with the causal graph.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use crate::{
-    amount::{amount, rng_seed},
-    parallel::map_in_parallel,
-    planted_systems::generator::plant,
-};
+use crate::repository::{Shipped, read_file};
 use splitbrain::{
     base::{ids::Seed, time::Time},
-    checkers::Verdict,
     engine::{
         events::signal::SignalKind,
         network::LossReason,
         observe::trace::{Recording, TraceEntry, TraceKind},
     },
     report::{charts, failure_summary::failure_summary},
-    scenario::{
-        load::{edit, load},
-        plan::Plan,
-        registry::Registry,
-        run::Run,
-    },
-    search::shrink::{CapturedRun, ShrinkContext, shrink},
+    scenario::{plan::Plan, run::Run},
 };
-use std::{fs, path::Path};
-
-/// The seeds that are tried for a failure, and the events that shrinking it may simulate.
-const SEEDS_MAX: u64 = 30;
-const SHRINK_EVENTS_MAX: u64 = 2_000_000;
 
 /// A printed step, with its time in milliseconds.
 struct Line {
@@ -199,13 +182,13 @@ impl<'a> Mark<'a> {
 
 /// Returns the arrows of a diagram that are drawn at another time than their message's, and the
 /// marks that are drawn above a possible cause.
-fn out_of_order(run: &Run, table: &str) -> Vec<String> {
+fn out_of_order(run: &Run, plan: &Plan, table: &str) -> Vec<String> {
     let marks: Vec<Mark<'_>> = table.lines().skip(1).map(Mark::parse).collect();
+    // A statement that waits for a connection of its pool has sent nothing yet.
+    let may_be_queued = plan.text.contains("pool:");
     let mut problems = Vec::new();
     for (index, mark) in marks.iter().enumerate() {
         let mut later = marks[index + 1..].iter();
-        // A statement that waits for a connection of its pool has sent nothing yet.
-        let may_be_queued = table.contains("connection");
         if !mark.to.is_empty() && !mark.is_in(run) && !may_be_queued {
             problems.push(format!("no message at {}: {}", mark.at, mark.label));
         }
@@ -234,102 +217,26 @@ fn sequence_table(run: &Run, plan: &Plan) -> String {
     sequence.map(|(_, chart)| chart.csv).unwrap_or_default()
 }
 
-/// Returns the number of steps of a scenario's first failure, and what is wrong with its stories.
-fn examine(plan: &Plan) -> Option<(usize, Vec<String>)> {
-    let mut runner = plan.runner();
-    let seed = (1..=SEEDS_MAX).map(Seed).find(|seed| {
-        runner.judge(*seed).1.iter().any(|result| matches!(result.verdict, Verdict::Violated(_)))
-    })?;
-    let catch = &|work: &mut dyn FnMut()| {
-        work();
-        Ok(())
-    };
-    let original = CapturedRun::of(plan, seed, catch);
-    let runs_max = (SHRINK_EVENTS_MAX / original.run.counters.events).min(amount(50, 1_000)) as u32;
-    let context = ShrinkContext { registry: &Registry::built_in(), catch, runs_max };
-    let shrunk = shrink(context, plan, seed, &original.fingerprints()[0]).unwrap().seen.run;
-
-    let mut problems = untold(&shrunk, &story(&shrunk));
-    problems.extend(out_of_order(&original.run, &sequence_table(&original.run, plan)));
-    for run in [&original.run, &shrunk] {
-        let invented = story(run).into_iter().filter(|line| !is_in_trace(run, line));
-        problems.extend(invented.map(|line| format!("not at {} ms: {}", line.at, line.text)));
-    }
-    let problems = problems.iter().map(|problem| format!("{}@{seed}: {problem}", plan.name));
-    Some((story(&original.run).len(), problems.collect()))
+/// Returns the steps of a run's story that its trace lacks.
+pub(crate) fn invented_steps(run: &Run) -> Vec<String> {
+    let invented = story(run).into_iter().filter(|line| !is_in_trace(run, line));
+    invented.map(|line| format!("not at {} ms: {}", line.at, line.text)).collect()
 }
 
-fn assert_stories(plans: &[Plan], failures_min: usize) {
-    let results = map_in_parallel(plans, examine).into_iter().flatten();
-    let (mut lengths, problems): (Vec<usize>, Vec<Vec<String>>) = results.unzip();
-    lengths.sort_unstable();
-    let median = lengths[lengths.len() / 2];
-    println!("{} failures, with a median of {median} steps", lengths.len());
-
-    assert_eq!(problems.concat().join("\n"), "");
-    assert!(failures_min <= lengths.len() && (1..=12).contains(&median));
+/// Returns the requests and faults that the story of a shrunk run lacks.
+pub(crate) fn untold_events(shrunk: &Run) -> Vec<String> {
+    untold(shrunk, &story(shrunk))
 }
 
-fn plan(name: &str, text: &str, sets: &[(String, String)]) -> Plan {
-    load(&Registry::built_in(), name, &edit(text, sets).unwrap()).unwrap()
-}
-
-/// Returns the name and the text of each shipped scenario.
-pub(crate) fn shipped() -> Vec<(String, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let list = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let folders = list(&root).filter(|folder| folder.is_dir() && !folder.ends_with("studies"));
-    let files =
-        folders.flat_map(|it| list(&it)).filter(|it| it.extension() == Some("ron".as_ref()));
-    let mut all: Vec<_> = files
-        .map(|it| {
-            (
-                it.strip_prefix(&root).unwrap().display().to_string(),
-                fs::read_to_string(&it).unwrap(),
-            )
-        })
-        .collect();
-    all.sort();
-    all
-}
-
-#[test]
-fn the_stories_of_shipped_failures_are_true_and_complete() {
-    let is_wanted = |(name, text): &(String, String)| {
-        text.contains("\n    expect: Violates") && amount(name.ends_with("first_failure.ron"), true)
-    };
-    let plans: Vec<Plan> = shipped()
-        .into_iter()
-        .filter(is_wanted)
-        .map(|(name, text)| plan(&name, &text, &[]))
-        .collect();
-    assert_stories(&plans, plans.len());
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_stories_of_generated_failures_are_true_and_complete() {
-    let numbers = (rng_seed(0)..).take(120);
-    let mut plans: Vec<Plan> = numbers
-        .map(|number| plan(&format!("planted {number}"), &plant(number).broken, &[]))
-        .collect();
-
-    for (name, text) in shipped().iter().filter(|(name, _)| name.ends_with("/swarm.ron")) {
-        for step in plan(name, text, &[]).catalog.steps {
-            let omission = ("ablate".to_owned(), format!("[\"{}\"]", step.name));
-            plans.push(plan(&format!("{name} without {}", step.name), text, &[omission]));
-        }
-    }
-    // The sample is even, because the first step of most protocols is a sync. Its omission shows only
-    // in a run with many faults, and a summary lists all of them.
-    let plans: Vec<Plan> = plans.into_iter().step_by(amount(15, 1)).collect();
-    assert_stories(&plans, amount(4, 200));
+/// Returns what a run's sequence diagram draws in a wrong place.
+pub(crate) fn misplaced_marks(run: &Run, plan: &Plan) -> Vec<String> {
+    out_of_order(run, plan, &sequence_table(run, plan))
 }
 
 #[test]
 fn a_dropped_step_and_a_step_of_another_time_or_transaction_are_noticed() {
-    let text = crate::repository::read_file("scenarios/two_phase_commit/first_failure.ron");
-    let run = plan("first", &text, &[]).runner().run(Seed(1), Recording::Full);
+    let plan = Shipped::named("two_phase_commit/first_failure").plan();
+    let run = plan.runner().run(Seed(1), Recording::Full);
     assert_eq!(untold(&run, &[]).len(), 2, "the run has one request and one crash");
 
     let vote = |at, txn| Line { at, text: format!("p1 voted yes on {txn}") };
@@ -339,11 +246,11 @@ fn a_dropped_step_and_a_step_of_another_time_or_transaction_are_noticed() {
 
 #[test]
 fn a_response_above_its_cause_and_a_request_at_its_timeout_are_noticed() {
-    let text = crate::repository::read_file("tests/command/story/scenarios/swallowed_timeout.ron");
-    let plan = plan("swallowed", &text, &[]);
+    let text = read_file("tests/command/story/scenarios/swallowed_timeout.ron");
+    let plan = Shipped { name: "swallowed".to_owned(), text }.plan();
     let run = plan.runner().run(Seed(1), Recording::Full);
     let table = sequence_table(&run, &plan);
-    assert_eq!(out_of_order(&run, &table), [""; 0]);
+    assert_eq!(out_of_order(&run, &plan, &table), [""; 0]);
 
     let mut lines: Vec<&str> = table.lines().collect();
     let position = |part: &str| lines.iter().position(|line| line.contains(part)).unwrap();
@@ -351,8 +258,8 @@ fn a_response_above_its_cause_and_a_request_at_its_timeout_are_noticed() {
         ["called people.add", "timed out", "ran SELECT", "rows 1"].map(position);
     let [sent_at, timed_out_at] = [call, timeout].map(|it| Mark::parse(lines[it]).at.as_nanos());
     let late_call = table.replace(&sent_at.to_string(), &(timed_out_at + 1).to_string());
-    assert!(out_of_order(&run, &late_call)[0].starts_with("no message"));
+    assert!(out_of_order(&run, &plan, &late_call)[0].starts_with("no message"));
 
     lines[query..=response].rotate_right(1);
-    assert!(out_of_order(&run, &lines.join("\n"))[0].contains("is above"));
+    assert!(out_of_order(&run, &plan, &lines.join("\n"))[0].contains("is above"));
 }

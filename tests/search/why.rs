@@ -7,7 +7,7 @@
 
 pub(crate) mod commands;
 mod false_fixes;
-mod repairs;
+pub(crate) mod repairs;
 mod spellings;
 pub(crate) mod standards;
 

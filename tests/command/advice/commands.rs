@@ -29,7 +29,8 @@ const OVERRIDES: [&str; 4] = ["", "--set expect=Holds", "--set 'faults=[]'", "--
 /// Runs a command line in a shell, and returns its exit code and all that it printed.
 pub(super) fn shell(line: &str) -> (i32, String) {
     static CALLS: AtomicUsize = AtomicUsize::new(0);
-    let folder = folder(&format!("advice-{}", CALLS.fetch_add(1, Ordering::Relaxed)));
+    let call = CALLS.fetch_add(1, Ordering::Relaxed);
+    let folder = folder(&format!("advice-{}-{call}", std::process::id()));
     let scenarios = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
     let program = env!("CARGO_BIN_EXE_splitbrain");
     let script =
@@ -79,7 +80,7 @@ fn every_command_that_a_screen_prints_can_be_run() {
     let mut lines = Vec::new();
     for (scenario, flags) in scenarios.iter().zip(OVERRIDES.iter().cycle()) {
         for verb in ["check", "run", "sweep -n 2"] {
-            lines.push(format!("splitbrain {verb} {} {flags}", scenario.path.display()));
+            lines.push(format!("splitbrain {verb} {} {flags}", scenario.path()));
         }
     }
 
@@ -91,4 +92,11 @@ fn every_command_that_a_screen_prints_can_be_run() {
     let refusals = map_in_parallel(&commands, |command| refusal(command));
     let refusals: Vec<String> = refusals.into_iter().flatten().collect();
     assert!(refusals.is_empty(), "{} refusals:\n{}", refusals.len(), refusals.join("\n"));
+}
+
+#[test]
+fn a_printed_command_with_an_unknown_flag_breaks_the_law() {
+    let commands = printed(&shell("splitbrain run two_phase_commit/first_failure").1);
+    assert_eq!(refusal(&commands[0]), None);
+    assert!(refusal(&format!("{} --nonsense", commands[0])).is_some());
 }

@@ -8,6 +8,7 @@ use super::{commands::shell, mutations::shipped};
 use crate::{
     amount::{amount, rng_seed},
     parallel::map_in_parallel,
+    repository::Shipped,
 };
 
 /// It expects one violation, and has two.
@@ -96,14 +97,13 @@ fn a_guard_and_an_exercise_are_not_led_to_expect_their_bug() {
 #[ignore = "slow"]
 fn the_offered_expect_of_a_shipped_scenario_makes_the_same_command_pass() {
     let mut scenarios = shipped(rng_seed(1));
-    scenarios.retain(|scenario| scenario.text.contains("expect: Violates"));
+    scenarios.retain(Shipped::expects_violation);
     scenarios.truncate(amount(4, 100));
     let mut commands = Vec::new();
     for scenario in &scenarios {
         for set in ["expect=Holds", "faults=[]", "ablate=[]"] {
             for verb in ["run", "sweep -n 3"] {
-                commands
-                    .push(format!("splitbrain {verb} {} --set '{set}'", scenario.path.display()));
+                commands.push(format!("splitbrain {verb} {} --set '{set}'", scenario.path()));
             }
         }
     }

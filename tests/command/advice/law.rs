@@ -13,7 +13,7 @@ use super::{
     reader::{Pasted, Suggestion, suggestions},
 };
 use crate::{
-    amount::{amount, rng_seed},
+    amount::{allowance, amount, rng_seed},
     parallel::map_in_parallel,
 };
 use splitbrain::{
@@ -29,8 +29,6 @@ use std::collections::{BTreeMap, BTreeSet};
 enum Excuse {
     /// The text has a `…` or `FIELD` where only the user knows the value.
     Template,
-    /// The help says that it shows only the form of the value.
-    Form,
     /// The prose describes the place in words that the reader does not know.
     UnknownPlace,
 }
@@ -73,10 +71,12 @@ fn objection(
 }
 
 impl Tally {
-    fn of(registry: &Registry, mutation: &Mutation<'_>) -> Self {
+    /// Follows the suggestions for one mutation, after `reword` has changed each diagnostic.
+    fn of(registry: &Registry, mutation: &Mutation<'_>, reword: fn(&mut Diagnostic)) -> Self {
         let mut tally = Self::default();
         let text = mutation.text();
-        let before = diagnostics(registry, &text);
+        let mut before = diagnostics(registry, &text);
+        before.iter_mut().for_each(reword);
         for diagnostic in &before {
             tally.commands.extend(diagnostic.help.iter().flat_map(|it| commands::quoted(it)));
             for suggestion in suggestions(diagnostic) {
@@ -115,23 +115,21 @@ impl Tally {
 fn excuse(suggestion: &Suggestion<'_>, places: &[Pasted]) -> Option<Excuse> {
     if suggestion.text.contains('…') || suggestion.text.contains("FIELD") {
         Some(Excuse::Template)
-    } else if suggestion.lead == "the form is " {
-        Some(Excuse::Form)
     } else {
         places.is_empty().then_some(Excuse::UnknownPlace)
     }
 }
 
-#[test]
-fn every_text_that_a_diagnostic_suggests_can_be_pasted() {
+/// Returns the suggestions that fail. Also objects if too few are found, or too many excused.
+fn objections(mutations_max: usize, reword: fn(&mut Diagnostic)) -> Vec<String> {
     let registry = Registry::built_in();
     let scenarios = shipped(rng_seed(1));
     let mut mutations = mutations(&scenarios, rng_seed(1));
     println!("{} mutations exist", mutations.len());
-    mutations.truncate(amount(300, usize::MAX));
+    mutations.truncate(mutations_max);
 
     let mut tally = Tally::default();
-    for one in map_in_parallel(&mutations, |mutation| Tally::of(&registry, mutation)) {
+    for one in map_in_parallel(&mutations, |mutation| Tally::of(&registry, mutation, reword)) {
         tally.add(one);
     }
     let Tally { followed, followed_warnings, excused, mut failures, commands } = tally;
@@ -142,8 +140,28 @@ fn every_text_that_a_diagnostic_suggests_can_be_pasted() {
         mutations.len(),
         commands.len()
     );
+    if followed <= mutations.len() / 2 {
+        failures.push(format!("the reader finds only {followed} suggestions"));
+    }
+    if excused.values().sum::<usize>() > allowance(5, followed) {
+        failures.push(format!("more than 5 % of the suggestions were excused: {excused:?}"));
+    }
+    failures
+}
+
+#[test]
+fn every_text_that_a_diagnostic_suggests_can_be_pasted() {
+    let failures = objections(amount(300, 20_000), |_| {});
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
-    assert!(mutations.len() / 2 < followed, "the reader finds only {followed} suggestions");
-    let excused: usize = excused.values().sum();
-    assert!(excused * 20 <= followed, "more than 5 % of the suggestions were excused");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_wrong_text_under_any_words_and_a_template_for_everything_break_the_law() {
+    let pasted = |failures: Vec<String>| failures.iter().any(|it| it.contains("Nonsense(1)"));
+    assert!(pasted(objections(100, |it| it.help.push("write Nonsense(1)".to_owned()))));
+    assert!(pasted(objections(100, |it| it.help.push("the form is Nonsense(1)".to_owned()))));
+
+    let failures = objections(100, |it| it.help.push("write Nonsense(…)".to_owned()));
+    assert!(failures.iter().any(|it| it.contains("were excused")), "{failures:?}");
 }

@@ -10,14 +10,11 @@
 //! Many scenarios of a protocol have a value at the same path. The seed chooses one of them for each
 //! path, so that rare settings are mutated as often as common ones.
 
+use crate::repository::{self, Shipped};
 use rand::{SeedableRng as _, seq::SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 use splitbrain::base::text::source::{Span, SyntaxKind, SyntaxNode, SyntaxTree};
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::collections::BTreeSet;
 
 /// A value of each kind, and extreme ones that load with a warning.
 const VALUES: [&str; 12] = [
@@ -38,11 +35,6 @@ const VALUES: [&str; 12] = [
 /// Names of fields that stand for an idea, or belong to another section.
 const IDEAS: [&str; 6] = ["declined", "timeout", "loss", "replicas", "retries", "partition"];
 
-pub(super) struct Shipped {
-    pub(super) path: PathBuf,
-    pub(super) text: String,
-}
-
 pub(super) struct Mutation<'a> {
     pub(super) scenario: &'a Shipped,
     span: Span,
@@ -55,14 +47,9 @@ impl Mutation<'_> {
     }
 
     pub(super) fn describe(&self) -> String {
-        let Shipped { path, text } = self.scenario;
+        let Shipped { name, text } = self.scenario;
         let line = text[..self.span.start].matches('\n').count() + 1;
-        format!(
-            "{}:{line}: `{:.50}` as `{:.50}`",
-            path.display(),
-            self.span.of(text),
-            self.replacement
-        )
+        format!("{name}:{line}: `{:.50}` as `{:.50}`", self.span.of(text), self.replacement)
     }
 }
 
@@ -79,20 +66,7 @@ pub(super) fn with_comma(text: &str, span: Span) -> Span {
 
 /// Returns the shipped scenarios in the seed's order.
 pub(super) fn shipped(seed: u64) -> Vec<Shipped> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut all = Vec::new();
-    let mut paths = vec![root.join("scenarios")];
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
-        } else if path.extension().is_some_and(|extension| extension == "ron") {
-            let text = fs::read_to_string(&path).unwrap();
-            if SyntaxTree::parse(&text).unwrap().root.name(&text) == Some("Scenario") {
-                all.push(Shipped { path: path.strip_prefix(root).unwrap().to_owned(), text });
-            }
-        }
-    }
-    all.sort_by(|one, other| one.path.cmp(&other.path));
+    let mut all = repository::shipped();
     all.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
     all
 }

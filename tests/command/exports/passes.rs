@@ -10,13 +10,13 @@
 
 use super::sequences::{record, text_of, with_class};
 use crate::programs::{Folder, assert_contains};
+use crate::repository::shipped_where;
 use roxmltree::{Document, Node};
 use splitbrain::{
     engine::observe::trace::{TraceEntry, TraceKind},
     report::charts::{self, Chart},
     scenario::{model::Expect, run::Run},
 };
-use std::{fs, path::Path};
 
 const CORE_PROTOCOLS: [&str; 5] =
     ["two_phase_commit", "saga_orchestration", "saga_choreography", "quorum", "wal"];
@@ -163,20 +163,15 @@ fn check_diagram(run: &Run, name: &str, diagram: &Chart) -> Result<(), &'static 
 fn the_first_diagram_of_every_shipped_pass_shows_its_fault_and_the_recovery() {
     let mut hit = 0;
     let mut failures = Vec::new();
-    for protocol in CORE_PROTOCOLS {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios").join(protocol);
-        for file in fs::read_dir(folder).unwrap() {
-            let path = file.unwrap().path();
-            let (run, plan) = record(&fs::read_to_string(&path).unwrap(), 1);
-            if plan.expect != Expect::Holds || !run.entries.iter().any(|it| hits_request(&run, it))
-            {
-                continue;
-            }
-            hit += 1;
-            let (name, diagram) = &charts::all(&run, &plan)[0];
-            if let Err(missing) = check_diagram(&run, name, diagram) {
-                failures.push(format!("{} lacks {missing}", path.display()));
-            }
+    for scenario in shipped_where(|it| CORE_PROTOCOLS.contains(&it.folder())) {
+        let (run, plan) = record(&scenario.text, 1);
+        if plan.expect != Expect::Holds || !run.entries.iter().any(|it| hits_request(&run, it)) {
+            continue;
+        }
+        hit += 1;
+        let (name, diagram) = &charts::all(&run, &plan)[0];
+        if let Err(missing) = check_diagram(&run, name, diagram) {
+            failures.push(format!("{} lacks {missing}", scenario.name));
         }
     }
     println!("a fault hit a request in {hit} scenarios");

@@ -7,10 +7,10 @@
 
 use super::{Editor, labels};
 use crate::amount::{amount, rng_seed};
+use crate::repository::{Shipped, shipped};
 use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 use splitbrain::base::text::source::{SyntaxNode, SyntaxTree};
-use std::path::Path;
 
 /// The variants whose first value, and the fields whose value, is a declared name.
 const REFERENCES: &str = "Read Lock Insert Update Upsert Delete Outbox Publish Event Job CacheFill \
@@ -23,19 +23,10 @@ const FRAGMENTS: [&str; 16] =
 /// Returns the text of `system/checkout.ron` and of `count` random bundled scenarios, half of which
 /// use the `System` protocol.
 fn sample(random: &mut ChaCha8Rng, count: usize) -> Vec<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let list = |folder: &Path| {
-        let entries = std::fs::read_dir(folder).into_iter().flatten();
-        let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
-        paths.sort();
-        paths
-    };
-    let all = list(&root).into_iter().flat_map(|folder| list(&folder));
-    let texts = all.filter_map(|path| std::fs::read_to_string(path).ok());
-    let (systems, others): (Vec<String>, Vec<String>) = texts
-        .filter(|text| text.contains("\nScenario("))
-        .partition(|text| text.contains("protocol: System("));
-    let mut sample = vec![std::fs::read_to_string(root.join("system/checkout.ron")).unwrap()];
+    let texts = shipped().into_iter().map(|scenario| scenario.text);
+    let (systems, others): (Vec<String>, Vec<String>) =
+        texts.partition(|text| text.contains("protocol: System("));
+    let mut sample = vec![Shipped::named("system/checkout").text];
     for group in [systems, others] {
         sample.extend(group.sample(random, count / 2).cloned());
     }

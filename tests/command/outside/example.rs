@@ -3,9 +3,8 @@
 //! An example shares the build of the library. A separate package would compile the library again.
 
 use crate::{
-    guards::law::{Case, Program, assert_law_holds},
+    laws::{Case, Program, guards, stories},
     parallel::map_in_parallel,
-    story,
 };
 use std::{
     fs,
@@ -54,17 +53,27 @@ impl Example {
         Output::of(Command::new(&self.program).current_dir(&self.home).args(arguments))
     }
 
-    /// Checks the law of guards on each case.
-    pub(super) fn check_guards(&self, cases: &[Case]) {
+    /// Checks the law of stories on each case, all of which must fail, and the law of guards on those
+    /// that have a repair.
+    pub(super) fn check_laws(&self, cases: &[Case]) {
         let program = Program { path: &self.program, home: &self.home };
-        assert_law_holds(&map_in_parallel(cases, |case| program.check(case)), cases.len());
+        let outcomes = map_in_parallel(cases, |case| {
+            let failure = case.find(&program);
+            let failure = failure.unwrap_or_else(|| panic!("{:?} never fails", case.flags));
+            (stories::check(&failure), (!case.repairs.is_empty()).then(|| guards::check(&failure)))
+        });
+        let (told, guarded): (Vec<_>, Vec<_>) = outcomes.into_iter().unzip();
+        let guarded: Vec<_> = guarded.into_iter().flatten().collect();
+        let objections = [stories::objections(&told), guards::objections(&guarded, guarded.len())];
+        assert_eq!(objections.concat(), [""; 0]);
     }
 
-    /// Checks the law of stories on each case, all of which must fail.
-    pub(super) fn check_stories(&self, cases: &[story::law::Case]) {
+    /// Returns the breaches of a case's story after the steps with this text are deleted from it.
+    pub(super) fn breaches_without(&self, case: &Case, part: &str) -> Vec<String> {
         let program = Program { path: &self.program, home: &self.home };
-        let outcomes = map_in_parallel(cases, |case| story::law::check(&program, case));
-        story::law::assert_law_holds(outcomes, cases.len());
+        let mut failure = case.find(&program).unwrap();
+        failure.story.retain(|step| !step.contains(part));
+        stories::check(&failure).breaches
     }
 
     /// Runs a command whose arguments have no spaces, asserts its exit code, and returns its stdout.
@@ -88,9 +97,10 @@ pub(super) fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// Copies a folder of the repository, so that commands can write beside its files.
+/// Copies a folder of the repository, so that commands can write beside its files. Each process has
+/// its own copy, because the tests that share it may run in several processes at once.
 pub(super) fn copy_of(path: &str) -> PathBuf {
-    let copy = folder(&path.replace('/', "_"));
+    let copy = folder(&format!("{}-{}", path.replace('/', "_"), std::process::id()));
     copy_files(&root().join(path), &copy);
     copy
 }

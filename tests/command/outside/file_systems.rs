@@ -5,10 +5,7 @@
 //! ```
 
 use super::storage::{STORAGE, failing_seed, screen};
-use crate::{
-    amount::amount,
-    guards::law::{Case, words},
-};
+use crate::{amount::amount, laws::Case};
 
 const KILLS: &str = r#"faults=[(id:"kill",when:EachForce(chance:"10%"),do:Crash(node:Actor,down:"2ms",disk:KeepCache))]"#;
 
@@ -47,19 +44,11 @@ fn each_bug_needs_its_file_system_or_its_setting() {
 
 #[test]
 #[ignore = "slow"]
-fn the_guard_of_each_bug_obeys_the_law() {
-    let case = |(bug, _): (&str, &str)| Case {
-        name: format!("guard_{bug}"),
-        scenario: "lines.ron".to_owned(),
-        bug: words(&format!("--set protocol.engine.has={bug}")),
-        repairs: vec![words("protocol.engine.has=None")],
-        variants: Vec::new(),
-        seeds: words(&format!(
-            "--start {} -n 20",
-            failing_seed(&sweep(100, bug), "crash_consistency")
-        )),
-    };
-    STORAGE.check_guards(&BUGS.map(case));
+fn the_story_and_the_guard_of_each_bug_obey_the_laws() {
+    STORAGE.check_laws(&BUGS.map(|(bug, _)| {
+        let line = format!("lines.ron --set protocol.engine.has={bug}");
+        Case::new(&line, 1..101).repaired_by("protocol.engine.has=None")
+    }));
 }
 
 #[test]

@@ -6,9 +6,8 @@
 
 use super::example::{Example, copy_of, unwrapped};
 use crate::{
-    amount::{amount, seed_range},
-    guards::law::{Case, words},
-    story,
+    amount::{amount, rng_seed, seed_range},
+    laws::Case,
 };
 use std::sync::LazyLock;
 
@@ -53,24 +52,8 @@ fn the_story_of_each_planted_bug_shows_the_step_to_repair() {
     }
 }
 
-#[test]
-#[ignore = "slow"]
-fn the_law_of_guards_holds_for_each_planted_bug() {
-    let bugs = BUGS.into_iter().chain([("paxos", "UnsyncedPromise", PAXOS_SEED, "")]);
-    let case = |(name, bug, seed, _): (&str, &str, u64, &str)| Case {
-        name: format!("guard_{bug}"),
-        scenario: format!("{name}.ron"),
-        bug: words(&format!("--set protocol.bug={bug}")),
-        repairs: vec![words("protocol.bug=None")],
-        variants: Vec::new(),
-        seeds: words(&format!("--start {seed} -n 20")),
-    };
-    PROTOCOLS.check_guards(&bugs.map(case).collect::<Vec<_>>());
-}
-
 /// The flags of the other planted bugs and of the published ones, each with a failing seed.
-const OTHER_BUGS: [(&str, u64); 12] = [
-    ("paxos.ron --set protocol.bug=UnsyncedPromise", PAXOS_SEED),
+const OTHER_BUGS: [(&str, u64); 11] = [
     ("gateway.ron --set protocol.fencing=false", 1),
     ("viewstamped_late_messages.ron", 1),
     ("kafka.ron", 1038),
@@ -86,16 +69,28 @@ const OTHER_BUGS: [(&str, u64); 12] = [
 
 #[test]
 #[ignore = "slow"]
-fn the_law_of_stories_holds_for_each_planted_and_published_bug() {
+fn the_laws_of_stories_and_guards_hold_for_each_planted_and_published_bug() {
     let mut cases = Vec::new();
-    for (name, bug, seed, _) in BUGS {
-        cases.push(story::law::Case::new(
-            &format!("{name}.ron --set protocol.bug={bug}"),
-            seed..seed + 1,
-        ));
+    for (name, bug, seed, _) in
+        BUGS.into_iter().chain([("paxos", "UnsyncedPromise", PAXOS_SEED, "")])
+    {
+        let line = format!("{name}.ron --set protocol.bug={bug}");
+        cases.push(Case::new(&line, seed..seed + 1).repaired_by("protocol.bug=None"));
     }
-    cases.extend(OTHER_BUGS.map(|(line, seed)| story::law::Case::new(line, seed..seed + 1_000)));
-    PROTOCOLS.check_stories(&cases);
+    cases.extend(OTHER_BUGS.map(|(line, seed)| Case::new(line, seed..seed + 1_000)));
+    PROTOCOLS.check_laws(&cases);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_story_without_its_changes_of_state_breaks_the_law() {
+    let first = rng_seed(1);
+    let case = Case::new("lease.ron --set protocol.bug=TermFromGrant", first..first + 50_000);
+    let breaches = PROTOCOLS.breaches_without(&case, "holds false → true");
+    assert!(breaches.iter().any(|it| it.starts_with("change:")), "{breaches:?}");
+
+    let breaches = PROTOCOLS.breaches_without(&Case::new("relay.ron", 1..2), "panicked");
+    assert!(breaches.iter().any(|it| it.starts_with("change:")), "{breaches:?}");
 }
 
 #[test]
@@ -106,10 +101,10 @@ fn the_law_of_stories_holds_for_planted_bugs_on_other_seeds() {
         let first = round * 10_000;
         for (name, bug, ..) in BUGS {
             let line = format!("{name}.ron --set protocol.bug={bug}");
-            cases.push(story::law::Case::new(&line, first..first + 50_000));
+            cases.push(Case::new(&line, first..first + 50_000));
         }
     }
-    PROTOCOLS.check_stories(&cases);
+    PROTOCOLS.check_laws(&cases);
 }
 
 #[test]

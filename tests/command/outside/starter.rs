@@ -17,8 +17,9 @@ use std::{
 const SCENARIO: &str = "scenarios/election/under_faults.ron";
 const REPAIR_HEADING: &str = "## The repair";
 
-static ELECTION: LazyLock<Example> =
-    LazyLock::new(|| Example::build("election", generate("starter")));
+static ELECTION: LazyLock<Example> = LazyLock::new(|| {
+    Example::build("election", generate(&format!("starter-{}", std::process::id())))
+});
 
 fn new_protocol(path: &Path, source: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));

@@ -6,9 +6,8 @@
 
 use super::example::{Example, copy_of, unwrapped};
 use crate::{
-    amount::{amount, seed_range},
-    guards::law::{Case, words},
-    story,
+    amount::{amount, rng_seed},
+    laws::Case,
 };
 use serde_json::Value;
 use std::{fs, sync::LazyLock};
@@ -205,36 +204,32 @@ fn bit_rot_explains_an_error_only_if_a_read_has_met_it() {
     assert!(run("absent", "RenameBeforeSync", 1).contains("the snapshot is damaged"));
 }
 
+/// Returns the case of a bug of the small log, with the seeds from `first`.
+fn case(bug: &str, first: u64) -> Case {
+    let case = Case::new(&with_bug("small_log.ron", bug), first..first + 20_000);
+    Case { recovered_files: &["snapshot", "log"], ..case }
+}
+
 #[test]
 #[ignore = "slow"]
-fn each_planted_bug_is_found_and_its_guard_obeys_the_law() {
-    let case = |(bug, property, _): (&str, &str, bool)| {
+fn each_planted_bug_is_found_and_its_story_and_guard_obey_the_laws() {
+    STORAGE.check_laws(&BUGS.map(|(bug, property, _)| {
         let seed = failing_seed(&with_bug("sweep small_log.ron -n 1000", bug), property);
-        Case {
-            name: format!("guard_{bug}"),
-            scenario: "small_log.ron".to_owned(),
-            bug: words(&with_bug("", bug)),
-            repairs: vec![words("protocol.engine.bug=None")],
-            variants: Vec::new(),
-            seeds: words(&format!("--start {seed} -n 20")),
-        }
-    };
-    STORAGE.check_guards(&BUGS.map(case));
+        case(bug, seed.parse().unwrap()).repaired_by("protocol.engine.bug=None")
+    }));
 }
 
 #[test]
 #[ignore = "slow"]
 fn the_law_of_stories_holds_for_each_planted_bug() {
-    let mut cases = Vec::new();
-    for round in seed_range(amount(1, 2)) {
-        let first = round * 10_000;
-        for (bug, ..) in BUGS {
-            let case =
-                story::law::Case::new(&with_bug("small_log.ron", bug), first..first + 20_000);
-            cases.push(story::law::Case { recovered_files: &["snapshot", "log"], ..case });
-        }
-    }
-    STORAGE.check_stories(&cases);
+    STORAGE.check_laws(&BUGS.map(|(bug, ..)| case(bug, rng_seed(1) * 10_000)));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_story_without_the_rename_of_a_recovered_file_breaks_the_law() {
+    let breaches = STORAGE.breaches_without(&case("RenameBeforeSync", rng_seed(1)), "renamed");
+    assert!(breaches.iter().any(|it| it.starts_with("recovery:")), "{breaches:?}");
 }
 
 #[test]

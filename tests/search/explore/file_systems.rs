@@ -9,7 +9,7 @@
 mod rules;
 
 use crate::{
-    amount::{amount, seed_range},
+    amount::{amount, rng_seed, seed_range},
     parallel::map_in_parallel,
 };
 use rand::{RngExt as _, SeedableRng as _};
@@ -226,18 +226,27 @@ fn find_breach(calls: &[Call], file_system: FileSystem, version: u32) -> Option<
     let plan = plan(&all, file_system, version);
     let (explored, swept) = (explored_images(&plan), swept_images(&plan));
     assert!(!swept.is_empty(), "the node restarts");
+    let difference = find_difference(&allowed, &explored, &swept)?;
+    Some(format!("{file_system:?} after {calls:?}: {difference}"))
+}
 
+/// Describes an image that the rules forbid, or else one that they allow and the search misses.
+fn find_difference(
+    allowed: &BTreeSet<Image>,
+    explored: &BTreeSet<Image>,
+    swept: &BTreeSet<Image>,
+) -> Option<String> {
     let is_allowed =
         |image: &&Image| allowed.contains(*image) || allowed.iter().any(|it| fits(image, it));
     let is_explored =
         |image: &&Image| explored.contains(*image) || explored.iter().any(|it| fits(it, image));
     let impossible =
-        explored.union(&swept).find(|image| !is_allowed(image)).map(|it| ("impossible", it));
+        explored.union(swept).find(|image| !is_allowed(image)).map(|it| ("impossible", it));
     let missing = allowed.iter().find(|image| !is_explored(image)).map(|it| ("missing", it));
     let (kind, image) = impossible.or(missing)?;
     let files: Vec<_> =
         image.iter().map(|(path, bytes)| format!("{path}: {}", bytes.escape_ascii())).collect();
-    Some(format!("{file_system:?} after {calls:?}: {kind} {files:?}"))
+    Some(format!("{kind} {files:?}"))
 }
 
 fn assert_law_holds(sequences: &[Vec<Call>]) {
@@ -280,6 +289,22 @@ fn the_law_holds_for_every_pair_of_calls() {
     let followed =
         |first: Call| alphabet().into_iter().map(move |second| vec![first.clone(), second]);
     assert_law_holds(&alphabet().into_iter().flat_map(followed).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_search_that_misses_an_image_and_a_sweep_that_invents_one_break_the_law() {
+    let calls = [setup(), drawn_sequence(rng_seed(1), 3)].concat();
+    let allowed = Model::after(&calls, FileSystem::Posix).expect("the calls are valid").images();
+    let explored = explored_images(&plan(&calls, FileSystem::Posix, 6));
+    assert_eq!(find_difference(&allowed, &explored, &explored), None);
+
+    let last = allowed.last().expect("a crash leaves an image");
+    let fewer = explored.iter().filter(|image| !fits(image, last)).cloned().collect();
+    assert!(find_difference(&allowed, &fewer, &fewer).is_some_and(|it| it.starts_with("missing")));
+
+    let invented = BTreeSet::from([Image::from([("z".to_owned(), Vec::new())])]);
+    let difference = find_difference(&allowed, &explored, &invented);
+    assert!(difference.is_some_and(|it| it.starts_with("impossible")));
 }
 
 #[test]

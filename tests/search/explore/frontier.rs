@@ -5,17 +5,16 @@
 //! ```
 
 use super::plan;
-use crate::amount::amount;
+use crate::{amount::amount, repository::shipped_where};
 use splitbrain::{
-    base::text::source::EditedText,
     explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         frontier::{Expander, Frontier, ResumeError},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
-    scenario::{load::load, plan::Plan, registry::Registry},
+    scenario::plan::Plan,
 };
-use std::{fs, ops::ControlFlow};
+use std::ops::ControlFlow;
 
 fn state_count() -> u32 {
     amount(1_000, 100_000)
@@ -61,12 +60,9 @@ fn assert_same_report(plan: &Plan, world: &WorldOptions, options: &SearchOptions
 #[ignore = "slow"]
 fn frontier_search_and_breadth_first_search_agree_on_every_small_scenario() {
     let states = state_count();
-    let folders = fs::read_dir("scenarios").expect("the folder is readable").flatten();
-    let files = folders.filter_map(|folder| fs::read_dir(folder.path()).ok()).flatten().flatten();
     let mut compared = 0;
-    for file in files.filter(|file| file.file_name().to_string_lossy().starts_with("small_")) {
-        let text = EditedText::new(fs::read_to_string(file.path()).expect("the file is readable"));
-        let plan = load(&Registry::built_in(), "small", &text).expect("the scenario is valid");
+    for scenario in shipped_where(|it| it.stem().starts_with("small_")) {
+        let plan = scenario.plan();
         assert_same_report(
             &plan,
             &WorldOptions { operations: 2, ..one_crash() },

@@ -13,8 +13,9 @@ use super::{
     reductions::{reproduce, search, seen_by, selected_scenarios},
 };
 use crate::{
-    amount::{amount, has_fixed_seeds, seed_range},
+    amount::{allowance, amount, has_fixed_seeds, seed_range},
     parallel::map_in_parallel,
+    repository::Shipped,
 };
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -28,6 +29,7 @@ use splitbrain::{
         run::Run,
     },
 };
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// What the law says about one case.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,27 +38,68 @@ enum Outcome {
     Broken(String),
     /// The search has reached its bound on states.
     NotExhausted,
-    /// The search is exhausted, but says that it is no proof.
-    Inconclusive,
-    /// A pass states the clock readings that it has tried, and a run has others.
-    ReadsClocks,
+    Excused(Excuse),
 }
 
-/// Asserts that no case breaks the law, and that at least `kept_min` have tested it.
-fn assert_law(outcomes: &[Outcome], kept_min: usize) {
-    let count = |wanted: Outcome| outcomes.iter().filter(|it| **it == wanted).count();
-    let broken: Vec<_> = outcomes.iter().filter(|it| matches!(it, Outcome::Broken(_))).collect();
-    let kept = count(Outcome::Kept);
-    let excused = count(Outcome::Inconclusive) + count(Outcome::ReadsClocks);
-    println!(
-        "{} cases break the law, {kept} keep it, {excused} are excused, {} are not exhausted",
-        broken.len(),
-        count(Outcome::NotExhausted)
-    );
-    assert!(broken.is_empty(), "{broken:#?}");
-    if has_fixed_seeds() {
-        assert!(kept >= kept_min && excused * 5 <= kept, "{outcomes:?}");
+/// Why an exhausted search may lack a violation that a run has. The search must state the limit, and
+/// the scenario must have what it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Excuse {
+    /// The model lacks a fault of the scenario, and the search says that it is no proof.
+    UnmodelledFault,
+    /// A pass states the clock readings that it has tried, and a run has others.
+    ClockReadings,
+}
+
+/// The events of a sweep. Long runs seldom have a violation that a small search covers.
+const SWEEP_EVENTS_MAX: u64 = 4_000;
+
+/// How a scenario spells the faults of disks and clocks that no search has.
+const UNMODELLED_FAULTS: [&str; 4] = ["BadDisk(", "FailForce(", "JumpClock(", "clocks:"];
+/// The protocols that never read a clock.
+const WITHOUT_CLOCKS: [&str; 2] = ["TwoPhaseCommit", "SagaOrchestration"];
+
+/// The result of a search that has ended within its bound.
+#[derive(Clone, Copy)]
+struct Claim {
+    has_violation: bool,
+    is_conclusive: bool,
+    reads_clocks: bool,
+}
+
+/// The model checker, or a mutant of it.
+type Explorer = fn(&Plan, WorldOptions) -> Option<Claim>;
+
+fn explore(plan: &Plan, options: WorldOptions) -> Option<Claim> {
+    let model = WorldModel::reduced(plan, options);
+    let report = search(&model, amount(2_000, 20_000))?;
+    Some(Claim {
+        has_violation: !report.violations.is_empty(),
+        is_conclusive: model.is_conclusive(),
+        reads_clocks: model.coverage().reads_clocks,
+    })
+}
+
+/// Returns the breaches. Also objects if many cases are excused, or fewer than `kept_min` test the law.
+fn objections(outcomes: &[Outcome], kept_min: usize) -> Vec<String> {
+    let mut objections = Vec::new();
+    let mut kept = 0;
+    let mut excused = 0;
+    for outcome in outcomes {
+        match outcome {
+            Outcome::Kept => kept += 1,
+            Outcome::Broken(breach) => objections.push(breach.clone()),
+            Outcome::NotExhausted => {}
+            Outcome::Excused(_) => excused += 1,
+        }
     }
+    let counts =
+        format!("{kept} of {} cases keep the law, and {excused} are excused", outcomes.len());
+    println!("{counts}");
+    if kept < kept_min || excused > allowance(20, kept) {
+        objections.push(counts);
+    }
+    objections
 }
 
 /// Returns the smallest search that covers a run up to its violation of a property that `explore`
@@ -71,7 +114,9 @@ fn covering_options(plan: &Plan, run: &Run) -> Option<WorldOptions> {
     let count =
         |kind| run.entries.iter().filter(|it| it.kind == kind && it.at <= violated_at).count();
     let operations = count(TraceKind::Invoke);
-    let crashes = count(TraceKind::Crash);
+    // A witness need not cite a crash that has lost what it cites, so later crashes count too.
+    let all_crashes = run.entries.iter().filter(|it| it.kind == TraceKind::Crash).count();
+    let crashes = if all_crashes <= 2 { all_crashes } else { count(TraceKind::Crash) };
     let firings = count(TraceKind::Timer);
     if operations > 5 || crashes > 2 || firings > 8 {
         return None;
@@ -87,27 +132,40 @@ fn covering_options(plan: &Plan, run: &Run) -> Option<WorldOptions> {
     planned.eq(invoked).then_some(options)
 }
 
-/// Tests the law on the first violation of a sweep that a small search covers.
-fn check_scenario(plan: &Plan, case: &str) -> Option<Outcome> {
+/// Returns the search that covers the first violation of a sweep that a small search covers.
+fn first_covered_violation(plan: &Plan) -> Option<WorldOptions> {
     let mut runner = plan.runner();
-    let options = seed_range(amount(10, 100)).map(Seed).find_map(|seed| {
+    let mut events = 0;
+    for seed in seed_range(amount(10, 100)).map(Seed) {
         let (_, results) = runner.judge(seed);
-        results.iter().find(|result| matches!(result.verdict, Verdict::Violated(_)))?;
-        covering_options(plan, &runner.run(seed, Recording::Full))
-    })?;
+        events += runner.simulation().counters().events;
+        if events > SWEEP_EVENTS_MAX {
+            break;
+        }
+        if results.iter().any(|result| matches!(result.verdict, Verdict::Violated(_)))
+            && let Some(options) = covering_options(plan, &runner.run(seed, Recording::Full))
+        {
+            return Some(options);
+        }
+    }
+    None
+}
 
-    let model = WorldModel::reduced(plan, options.clone());
-    let Some(report) = search(&model, amount(2_000, 20_000)) else {
-        return Some(Outcome::NotExhausted);
-    };
-    Some(if !report.violations.is_empty() {
+fn check_plan(plan: &Plan, case: &str, explorer: Explorer) -> Option<Outcome> {
+    let options = first_covered_violation(plan)?;
+    let Some(claim) = explorer(plan, options.clone()) else { return Some(Outcome::NotExhausted) };
+    let has_unmodelled_fault = UNMODELLED_FAULTS.iter().any(|fault| plan.text.contains(fault));
+    Some(if claim.has_violation {
         Outcome::Kept
-    } else if !model.is_conclusive() {
-        Outcome::Inconclusive
-    } else if model.coverage().reads_clocks {
-        Outcome::ReadsClocks
+    } else if !claim.is_conclusive && has_unmodelled_fault {
+        Outcome::Excused(Excuse::UnmodelledFault)
+    } else if claim.reads_clocks && !WITHOUT_CLOCKS.contains(&plan.protocol.as_str()) {
+        Outcome::Excused(Excuse::ClockReadings)
     } else {
-        Outcome::Broken(format!("{case}: {options:?}"))
+        let Claim { is_conclusive, reads_clocks, .. } = claim;
+        Outcome::Broken(format!(
+            "{case}: conclusive {is_conclusive}, clocks {reads_clocks}, {options:?}"
+        ))
     })
 }
 
@@ -115,35 +173,60 @@ fn check_scenario(plan: &Plan, case: &str) -> Option<Outcome> {
 const EARLY_CRASH: &str = r#"[(id: "early", when: Times(count: (1, 1), within: ("0s", "20ms")),
     do: Crash(node: Any, down: "1ms..5ms"))]"#;
 
+/// Tests the law with each step omitted, under the scenario's faults and under one crash.
+fn check_scenario(scenario: &Shipped, explorer: Explorer) -> Vec<Outcome> {
+    let registry = Registry::built_in();
+    let mut outcomes = Vec::new();
+    let plan = scenario.plan();
+    if plan.protocol == "System" {
+        return outcomes;
+    }
+    let steps = plan.catalog.steps.iter().map(|step| format!("[{:?}]", step.name));
+    for omitted in std::iter::once("[]".to_owned()).chain(steps) {
+        let own_faults = vec![("ablate".to_owned(), omitted)];
+        let mut one_crash = own_faults.clone();
+        one_crash.push(("faults".to_owned(), EARLY_CRASH.to_owned()));
+        for sets in [own_faults, one_crash] {
+            let edited = edit(&scenario.text, &sets).expect("both fields can be set");
+            let Ok(plan) = load(&registry, "shipped", &edited) else { continue };
+            let case = format!("{} {sets:?}", scenario.name);
+            match catch_unwind(AssertUnwindSafe(|| check_plan(&plan, &case, explorer))) {
+                Ok(outcome) => outcomes.extend(outcome),
+                Err(_) => outcomes.push(Outcome::Broken(format!("{case}: a panic"))),
+            }
+        }
+    }
+    outcomes
+}
+
 #[test]
 #[ignore = "slow"]
 fn no_search_passes_a_shipped_scenario_that_a_sweep_fails_within_its_budgets() {
-    let registry = Registry::built_in();
-    let outcomes = map_in_parallel(&selected_scenarios(), |(name, text)| {
-        let mut outcomes = Vec::new();
-        let Ok(plan) = load(&registry, "shipped", &EditedText::new(text.clone())) else {
-            return outcomes;
-        };
-        if plan.protocol == "System" || plan.protocol == "Process" {
-            return outcomes;
-        }
-        let steps = plan.catalog.steps.iter().map(|step| format!("[{:?}]", step.name));
-        for omitted in std::iter::once("[]".to_owned()).chain(steps) {
-            let own_faults = vec![("ablate".to_owned(), omitted)];
-            let mut one_crash = own_faults.clone();
-            one_crash.push(("faults".to_owned(), EARLY_CRASH.to_owned()));
-            for sets in [own_faults, one_crash] {
-                let edited = edit(text, &sets).expect("both fields can be set");
-                let Ok(plan) = load(&registry, "shipped", &edited) else { continue };
-                // An omitted step can trip an assertion of its protocol.
-                let check = || check_scenario(&plan, &format!("{name} {sets:?}"));
-                let checked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(check));
-                outcomes.extend(checked.ok().flatten());
-            }
-        }
-        outcomes
-    });
-    assert_law(&outcomes.into_iter().flatten().collect::<Vec<_>>(), amount(10, 100));
+    let outcomes = map_in_parallel(&selected_scenarios(3), |it| check_scenario(it, explore));
+    let outcomes: Vec<Outcome> = outcomes.into_iter().flatten().collect();
+    let kept_min = if has_fixed_seeds() { amount(10, 100) } else { 10 };
+    assert_eq!(objections(&outcomes, kept_min), [""; 0]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_search_that_passes_panics_or_gives_up_breaks_the_law() {
+    const PASS: Claim = Claim { has_violation: false, is_conclusive: true, reads_clocks: false };
+    let mutants: [Explorer; 5] = [
+        |_, _| Some(PASS),
+        |_, _| Some(Claim { is_conclusive: false, ..PASS }),
+        |_, _| Some(Claim { reads_clocks: true, ..PASS }),
+        |_, _| None,
+        |plan, options| {
+            assert!(options.budgets.crashes == 0, "this mutant panics at a crash");
+            explore(plan, options)
+        },
+    ];
+    let scenario = Shipped::named("two_phase_commit/first_failure");
+    assert_eq!(objections(&check_scenario(&scenario, explore), 1), [""; 0]);
+    for (index, mutant) in mutants.into_iter().enumerate() {
+        assert_ne!(objections(&check_scenario(&scenario, mutant), 1), [""; 0], "mutant {index}");
+    }
 }
 
 const CLIENTS: [&str; 5] = [
@@ -187,11 +270,10 @@ fn generated_options() -> WorldOptions {
     WorldOptions { operations: 2, budgets, network: Network::Multiset, ..WorldOptions::default() }
 }
 
-#[test]
-fn a_search_sees_every_cluster_that_runs_of_a_generated_protocol_reach() {
+/// Compares the clusters of runs with those of a search with these options.
+fn check_generated(seeds: &[u64], options: &WorldOptions) -> Vec<Outcome> {
     let registry = Registry::built_in().with_protocol::<Generated>();
-    let seeds: Vec<u64> = seed_range(amount(20, 1_000)).collect();
-    let outcomes = map_in_parallel(&seeds, |&seed| {
+    map_in_parallel(seeds, |&seed| {
         let plan = generated_plan(&registry, seed, "");
         SEEN.take();
         let mut runner = plan.runner();
@@ -200,17 +282,30 @@ fn a_search_sees_every_cluster_that_runs_of_a_generated_protocol_reach() {
         }
         let reached = SEEN.take();
 
-        let model = WorldModel::reduced(&plan, generated_options());
+        // These scenarios have no fault that the model lacks, so nothing excuses a search.
+        let model = WorldModel::reduced(&plan, options.clone());
         let Some((seen, _)) = seen_by(&model) else { return Outcome::NotExhausted };
-        if !model.is_conclusive() {
-            return Outcome::Inconclusive;
-        }
         match reached.difference(&seen).next() {
             Some(cluster) => Outcome::Broken(format!("seed {seed}: only a run reaches {cluster}")),
             None => Outcome::Kept,
         }
-    });
-    assert_law(&outcomes, seeds.len() / 2);
+    })
+}
+
+#[test]
+fn a_search_sees_every_cluster_that_runs_of_a_generated_protocol_reach() {
+    let seeds: Vec<u64> = seed_range(amount(20, 1_000)).collect();
+    let kept_min = seeds.len() - allowance(50, seeds.len());
+    assert_eq!(objections(&check_generated(&seeds, &generated_options()), kept_min), [""; 0]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_search_that_leaves_out_crashes_breaks_the_law() {
+    let mut options = generated_options();
+    options.budgets.crashes = 0;
+    let seeds: Vec<u64> = seed_range(30).collect();
+    assert_ne!(objections(&check_generated(&seeds, &options), 0), [""; 0]);
 }
 
 /// The converse of the law: the model has no clients or crashes that the scenario's runs lack.
@@ -240,7 +335,6 @@ fn the_reductions_keep_the_clusters_of_clients_and_lost_disks_and_runs_reach_the
     let exports: Vec<_> = exports.into_iter().flatten().collect();
     let failed: Vec<_> = exports.iter().filter_map(|export| export.as_ref().err()).collect();
     println!("{} of {} paths have no timed run: {failed:#?}", failed.len(), exports.len());
-    if has_fixed_seeds() {
-        assert!(2 * exports.len() > seeds.len() && failed.len() * 10 <= exports.len());
-    }
+    assert!(seeds.len() - exports.len() <= allowance(50, seeds.len()));
+    assert!(failed.len() <= allowance(10, exports.len()));
 }

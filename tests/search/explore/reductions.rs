@@ -7,10 +7,9 @@
 
 use super::generated::{Generated, SEEN, sends_to_itself};
 use crate::{
-    amount::{amount, has_fixed_seeds, rng_seed, seed_range},
+    amount::{allowance, amount, has_fixed_seeds, rng_seed, seed_range},
     parallel::map_in_parallel,
-    repository::read_file,
-    stories::shipped,
+    repository::{Shipped, read_file, shipped},
 };
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -31,15 +30,18 @@ use std::{collections::BTreeSet, ops::ControlFlow};
 /// A run of the soak takes one in this many shipped scenarios.
 const SOAK_STRIDE: usize = 40;
 
-/// Returns the names and texts of the shipped scenarios that this amount of testing covers.
-pub(super) fn selected_scenarios() -> Vec<(String, String)> {
-    let mut scenarios = shipped();
-    if has_fixed_seeds() {
-        scenarios.retain(|(name, _)| amount(name.contains("/small_"), true));
-        return scenarios;
+/// Returns one in `stride` shipped scenarios at the full amount. The small ones are always among them,
+/// so that enough searches reach a verdict on any seeds.
+pub(super) fn selected_scenarios(stride: usize) -> Vec<Shipped> {
+    let stride = if has_fixed_seeds() { stride } else { SOAK_STRIDE };
+    let mut selected = Vec::new();
+    for (index, scenario) in shipped().into_iter().enumerate() {
+        let is_drawn = index % stride == rng_seed(0) as usize % stride;
+        if scenario.stem().starts_with("small_") || amount(false, is_drawn) {
+            selected.push(scenario);
+        }
     }
-    let first = rng_seed(0) as usize % SOAK_STRIDE;
-    scenarios.into_iter().skip(first).step_by(SOAK_STRIDE).collect()
+    selected
 }
 
 /// Returns the report of a search that ends within its bound, in a verdict.
@@ -97,10 +99,9 @@ fn compare(registry: &Registry, plan: &Plan, options: &WorldOptions, case: &str)
 #[ignore = "slow"]
 fn the_reductions_keep_the_verdict_of_every_shipped_scenario_and_omitted_step() {
     let registry = Registry::built_in();
-    let verdicts = map_in_parallel(&selected_scenarios(), |(name, text)| {
-        let Ok(plan) = load(&registry, "shipped", &EditedText::new(text.clone())) else {
-            return Vec::new();
-        };
+    let verdicts = map_in_parallel(&selected_scenarios(1), |scenario| {
+        let Shipped { name, text } = scenario;
+        let plan = scenario.plan();
         let steps = plan.catalog.steps.iter().map(|step| format!("[{:?}]", step.name));
         let edits = steps.map(|steps| vec![("ablate".to_owned(), steps)]);
         let edits: Vec<_> = [Vec::new()].into_iter().chain(edits).collect();
@@ -126,10 +127,10 @@ fn the_reductions_keep_the_verdict_of_every_shipped_scenario_and_omitted_step() 
     let violated = verdicts.iter().flatten().filter(|is_violated| **is_violated).count();
     let exhausted = verdicts.iter().flatten().count() - violated;
     println!("{exhausted} searches are exhausted, and {violated} find a violation");
-    if has_fixed_seeds() {
-        // The full amount has about 3,000 and 600.
-        assert!(exhausted >= amount(50, 2_500) && violated >= amount(5, 500));
-    }
+    // The full amount has about 3,000 and 600. New seeds have at least the scenarios of the quick one.
+    let is_complete = amount(false, has_fixed_seeds());
+    let (exhausted_min, violated_min) = if is_complete { (2_500, 500) } else { (50, 5) };
+    assert!(exhausted >= exhausted_min && violated >= violated_min);
 }
 
 /// Each redelivery to this broker queues one more reply behind its grouped sync, so the handler of
@@ -214,7 +215,6 @@ fn invariants_of_generated_protocols_see_the_same_clusters_with_the_reductions()
     let states: u32 = counts.iter().map(|(states, _)| states).sum();
     let reduced_states: u32 = counts.iter().map(|(_, reduced)| reduced).sum();
     println!("{} protocols: {states} states, reduced to {reduced_states}", counts.len());
-    if has_fixed_seeds() {
-        assert!(2 * counts.len() > seeds.len() && 2 * reduced_states < states);
-    }
+    assert!(seeds.len() - counts.len() <= allowance(50, seeds.len()));
+    assert!(2 * reduced_states < states || !has_fixed_seeds());
 }

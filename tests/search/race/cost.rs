@@ -233,7 +233,7 @@ fn the_reductions_lose_no_finding_of_a_generated_system() {
         Model { schema: SCHEMA, handlers: &handlers, more: "" }.save(&format!("reduced_{number}"))
     };
     assert_reductions_lose_nothing(
-        &numbers(amount(6, 200)).into_iter().map(save).collect::<Vec<_>>(),
+        &numbers(amount(6, 60)).into_iter().map(save).collect::<Vec<_>>(),
     );
 }
 

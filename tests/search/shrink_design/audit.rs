@@ -9,7 +9,12 @@
 //! to that timer with several seeds.
 
 use splitbrain::{
-    base::{ids::Seed, sampler::Sampler, time::Duration},
+    base::{
+        ids::Seed,
+        sampler::Sampler,
+        text::{decode::decode, source::SyntaxTree},
+        time::Duration,
+    },
     checkers::Verdict,
     engine::{
         faults::{
@@ -23,7 +28,7 @@ use splitbrain::{
         observe::trace::Recording,
         sim::setup::RunSetup,
     },
-    scenario::{plan::Plan, registry::Registry, run::Run, write::Draft},
+    scenario::{plan::Plan, registry::Registry, run::Run, script::ScriptText},
     search::freeze::freeze,
 };
 use std::sync::Arc;
@@ -36,14 +41,13 @@ const SAMPLES: u64 = 24;
 pub(super) const FAULTS_REPLACED: &str = "the script of the original fails without its faults";
 
 /// A failing run and the result of shrinking it.
-pub(super) struct Audit<'a> {
-    pub(super) registry: &'a Registry,
-    pub(super) property: &'a str,
-    pub(super) original: &'a Plan,
-    pub(super) original_run: &'a Run,
-    pub(super) draft: &'a Draft,
-    pub(super) shrunk: &'a Plan,
-    pub(super) shrunk_run: &'a Run,
+pub(crate) struct Audit<'a> {
+    pub(crate) registry: &'a Registry,
+    pub(crate) property: &'a str,
+    pub(crate) original: &'a Plan,
+    pub(crate) original_run: &'a Run,
+    pub(crate) shrunk: &'a Plan,
+    pub(crate) shrunk_run: &'a Run,
 }
 
 fn require(condition: bool, problem: impl FnOnce() -> String) -> Result<(), String> {
@@ -56,7 +60,7 @@ fn contains(distribution: &Sampler, duration: Duration) -> bool {
 
 impl Audit<'_> {
     /// Describes each way in which shrinking changed the system under test.
-    pub(super) fn problems(&self) -> Vec<String> {
+    pub(crate) fn problems(&self) -> Vec<String> {
         let checks = [
             Self::settings,
             Self::policies,
@@ -69,15 +73,23 @@ impl Audit<'_> {
         checks.iter().filter_map(|check| check(self).err()).collect()
     }
 
+    fn script(&self) -> ScriptText {
+        let text = &self.shrunk.text;
+        let root = SyntaxTree::parse(text).expect("the file loads").root;
+        let script = root.field(text, "script").expect("a shrunk scenario has a script");
+        decode(text, script.span).expect("the file loads")
+    }
+
     /// Checks that shrinking kept the protocol settings. It may lower one number per removed node.
     fn settings(&self) -> Result<(), String> {
         let (nodes, kept) = (&self.original.catalog.nodes, &self.shrunk.catalog.nodes);
         require(kept.iter().all(|node| nodes.contains(node)), || format!("new nodes: {kept:?}"))?;
         let written = freeze(self.original, self.original_run).protocol;
+        let kept_settings = freeze(self.shrunk, self.shrunk_run).protocol;
         let words = |text: &str| -> Vec<String> {
             text.split(|c: char| c.is_whitespace() || ",()".contains(c)).map(Into::into).collect()
         };
-        let (before, after) = (words(&written), words(&self.draft.protocol));
+        let (before, after) = (words(&written), words(&kept_settings));
         let changed: Vec<_> = before.iter().zip(&after).filter(|(old, new)| old != new).collect();
         let is_smaller = |&(old, new): &(&String, &String)| matches!((old.parse::<u32>(), new.parse::<u32>()), (Ok(old), Ok(new)) if new < old);
         let is_kept = before.len() == after.len()
@@ -85,7 +97,7 @@ impl Audit<'_> {
             && changed.len() <= nodes.len() - kept.len()
             && (!changed.is_empty()
                 || self.original.configured.settings() == self.shrunk.configured.settings());
-        require(is_kept, || format!("{written} became {}", self.draft.protocol))
+        require(is_kept, || format!("{written} became {kept_settings}"))
     }
 
     /// Checks that shrinking kept the client policy, disabled steps, checks and queue limits.
@@ -183,7 +195,7 @@ impl Audit<'_> {
     /// choose.
     fn timers(&self) -> Result<(), String> {
         let catalog = &self.shrunk.catalog;
-        let mut lines: Vec<_> = self.draft.script.timers.iter().collect();
+        let mut lines = self.script().timers;
         lines.sort_by_key(|line| std::cmp::Reverse(line.takes));
         for line in lines.into_iter().take(TIMERS_MAX) {
             let label = catalog.timers.names().iter().position(|label| *label == line.label);
@@ -270,10 +282,10 @@ impl Audit<'_> {
         let has_message_faults = self.original_run.decisions.iter().any(|decision| {
             matches!(decision, RandomDecision::Strike(one) if one.place == InjectionPoint::Message)
         });
-        if has_message_faults && !self.draft.script.messages.is_empty() {
+        if has_message_faults && !self.script().messages.is_empty() {
             return Ok(());
         }
-        if self.draft.faults.is_empty() {
+        if self.shrunk.setup.rules.is_empty() {
             let frozen = freeze(self.original, self.original_run).text();
             let is_replaced =
                 fails_without_faults(&super::load_text(self.registry, &frozen), Seed(1));

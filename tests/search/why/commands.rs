@@ -6,7 +6,12 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use crate::{amount::amount, parallel::map_in_parallel, property_tests};
+use crate::{
+    amount::amount,
+    parallel::map_in_parallel,
+    property_tests,
+    repository::{Shipped, shipped_where},
+};
 use proptest::prelude::*;
 use serde_json::Value;
 use std::{
@@ -134,24 +139,11 @@ fn find_by_command<'l>(lines: &'l [Line], part: &str) -> &'l Line {
     found.unwrap_or_else(|| panic!("no command with {part}: {lines:#?}"))
 }
 
-fn failing_scenarios(folder: &Path, found: &mut Vec<PathBuf>) {
-    for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-        let expects_failure = |text: String| text.contains("\n    expect: Violates");
-        if path.is_dir() {
-            failing_scenarios(&path, found);
-        } else if fs::read_to_string(&path).is_ok_and(expects_failure) {
-            found.push(path);
-        }
-    }
-}
-
 /// Verifies the output of `splitbrain why` for every `stride`th bundled scenario that should fail.
 fn check_shipped_failures(stride: usize) {
-    let mut files = Vec::new();
-    failing_scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
-    files.sort();
+    let files = shipped_where(Shipped::expects_violation);
     let claims = map_in_parallel(&files.iter().step_by(stride).collect::<Vec<_>>(), |file| {
-        checked_why(&format!("'{}@1' --budget 400", file.display())).1.len()
+        checked_why(&format!("{}@1 --budget 400", file.path())).1.len()
     });
     assert!(claims.iter().sum::<usize>() > 2 * files.len() / stride);
 }

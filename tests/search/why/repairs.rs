@@ -12,7 +12,7 @@ use super::{
     commands::{json, scratch, shell, stdout},
     standards::fixes_failing_under_load,
 };
-use crate::amount::amount;
+use crate::{amount::amount, repository::Shipped};
 use serde_json::Value;
 use splitbrain::{
     base::{
@@ -24,7 +24,7 @@ use splitbrain::{
     checkers::Verdict,
     scenario::{load::load, registry::Registry},
 };
-use std::{fs, path::Path};
+use std::fs;
 
 /// Two simultaneous requests redeem a card that covers only one.
 const GIFT_CARD: &str = r#"Scenario(
@@ -51,8 +51,7 @@ pub(super) fn why_of_copy(text: &str, flags: &str) -> Value {
 }
 
 fn shipped_text(name: &str) -> String {
-    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.ron")))
-        .unwrap()
+    Shipped::named(name).text
 }
 
 /// Returns the candidate fixes in the JSON output of `why` that have this status.
@@ -133,6 +132,11 @@ fn false_fixes(failing: &str, repaired: &str, result: &Value) -> Vec<String> {
     control.into_iter().chain(refuted).collect()
 }
 
+/// Describes each fix that `why` claims for a shipped system, and that fails under other faults or load.
+pub(crate) fn refuted_fixes(failing: &str, repaired: &str, result: &Value) -> Vec<String> {
+    [false_fixes(failing, repaired, result), fixes_failing_under_load(failing, result)].concat()
+}
+
 #[test]
 fn a_false_fix_is_reported_whether_or_not_the_known_repair_holds() {
     let [failing, repaired] =
@@ -149,29 +153,6 @@ fn a_false_fix_is_reported_whether_or_not_the_known_repair_holds() {
     assert_eq!(false_fixes(&failing, &repaired, &result), [refuted]);
     let control = "the known repair fails rules.deposits_add_up in seed 1000000";
     assert_eq!(false_fixes(&failing, &failing, &result), [control, refuted]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn why_repairs_at_least_75_percent_of_failing_shipped_systems_with_no_false_fix() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
-    let files = fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let names: Vec<String> =
-        files.filter_map(|file| Some(file.strip_suffix("_repaired.ron")?.to_owned())).collect();
-    let (mut missed, mut refuted) = (Vec::new(), Vec::new());
-    for name in &names {
-        let failing = shipped_text(&format!("system/{name}"));
-        let result = why_of_copy(&failing, "");
-        missed.extend(result["repair"].is_null().then_some(name));
-        let repaired = shipped_text(&format!("system/{name}_repaired"));
-        let mut own = false_fixes(&failing, &repaired, &result);
-        own.extend(fixes_failing_under_load(&failing, &result));
-        refuted.extend(own.into_iter().map(|fix| format!("{name}: {fix}")));
-    }
-    assert!(names.len() >= 30 && 4 * missed.len() <= names.len(), "no repair for {missed:?}");
-    assert!(refuted.is_empty(), "{refuted:#?}");
 }
 
 #[test]

@@ -1,68 +1,78 @@
 //! The first point of the law: a story shows each cause that `why` confirms.
 //!
 //! ```text
-//!   why: holds without it ──▶ the words of such a step ──absent──▶ a sweep without it, and `shrink` ──▶ excuse │ breach
+//!   why: holds without it ──▶ the words of such a step ──absent──▶ a sweep without it, the shrunk file ──▶ excuse │ breach
 //! ```
 
-use super::{Case, Excuse, Failure, Outcome, list, story_of, text, witness_of};
-use crate::guards::law::{Program, set_flags, words};
+use super::{Excuse, Outcome};
+use crate::laws::{Failure, list, set_flags, text, words};
 use serde_json::Value;
-use std::cell::OnceCell;
+use splitbrain::base::text::source::SyntaxTree;
 
-/// In runs. A quarter of them goes to the causes, and the omitted steps are the first fixes to be tried.
-const WHY_BUDGET: u64 = 100;
 /// The comparison of two failure rates ends after this many failures, or else this many seeds.
 const FAILURES_MIN: u64 = 10;
 const SEEDS_MAX: u64 = 500;
-const SHRINK_BUDGET: u64 = 1_000;
 
-const CRASH: &[&str] = &["crashed", "crashes", "was restored", "was wiped"];
-const LOSS: &[&str] = &["was lost", "message faults"];
-const DUPLICATE: &[&str] = &["arrived again", "received… again", "message faults"];
-const DELAY: &[&str] =
-    &[" took ", "sent at", "had not yet received", "during the run", "message faults", "slow link"];
-const CLOCK: &[&str] = &["clock"];
-const DISK: &[&str] = &["disk", "sync failure", "failed a sync"];
-
-/// A part of the name of a fault class or of a setting, and the words of a step that shows it.
-/// `…` stands for any text.
-const WORDS: [(&str, &[&str]); 22] = [
-    ("crash", CRASH),
-    ("wipe", CRASH),
-    ("pause", &["pause"]),
-    ("cut", &["partition"]),
-    ("partition", &["partition"]),
-    ("lose", LOSS),
-    ("loss", LOSS),
-    ("corruption", LOSS),
-    ("duplica", DUPLICATE),
-    ("replay", DUPLICATE),
-    ("delay", DELAY),
-    ("latency", DELAY),
-    ("slow_link", DELAY),
-    ("slow", &["slow", "speed"]),
-    ("clock", CLOCK),
-    ("disk", DISK),
-    ("sync", DISK),
-    ("force", DISK),
-    ("rot", DISK),
-    ("misdirection", DISK),
-    ("timer", &["timer"]),
-    ("choice", &[""]),
-];
-
-pub(super) fn ask_why(program: &Program<'_>, case: &Case, seed: u64) -> Value {
-    case.json(program, &words(&format!("why -j 1 --budget {WHY_BUDGET}")), Some(seed))
+/// A kind of cause.
+struct Kind {
+    /// Parts of the names of its fault classes and settings.
+    names: &'static [&'static str],
+    /// The words of a step that shows it. `…` stands for any text.
+    told: &'static [&'static str],
+    /// Its spellings in the `faults` and the `script` of a shrunk scenario.
+    written: &'static [&'static str],
 }
 
-pub(super) fn check(failure: &Failure<'_>, why: &Value, outcome: &mut Outcome) {
-    let shrunk = OnceCell::new();
-    for cause in list(&why["causes"]).iter().filter(|cause| is_confirmed(cause)) {
+/// A cause has the first kind whose name fits.
+const KINDS: [Kind; 11] = [
+    Kind {
+        names: &["crash", "wipe"],
+        told: &["crashed", "crashes", "was restored", "was wiped"],
+        written: &["Crash("],
+    },
+    Kind { names: &["pause"], told: &["pause"], written: &["Pause("] },
+    Kind { names: &["cut", "partition"], told: &["partition"], written: &["Cut(", "CutOneWay("] },
+    Kind {
+        names: &["lose", "loss", "corruption"],
+        told: &["was lost", "message faults"],
+        written: &["fate: Lost"],
+    },
+    Kind {
+        names: &["duplica", "replay"],
+        told: &["arrived again", "received… again", "message faults"],
+        written: &["fate: Copies"],
+    },
+    Kind {
+        names: &["delay", "latency", "slow_link"],
+        told: &[
+            " took ",
+            "a delay of…from",
+            "sent at",
+            "had not yet received",
+            "during the run",
+            "message faults",
+            "slow link",
+        ],
+        written: &["fate: Takes"],
+    },
+    Kind { names: &["slow"], told: &["slow", "speed"], written: &["Slow("] },
+    Kind { names: &["clock"], told: &["clock"], written: &["JumpClock(", "clocks:"] },
+    Kind {
+        names: &["disk", "sync", "force", "rot", "misdirection"],
+        told: &["disk", "sync failure", "failed a sync", "bit rot"],
+        written: &["Disk(", "FailForce(", "forces:", "syncs:"],
+    },
+    Kind { names: &["timer"], told: &["timer"], written: &["timers:"] },
+    Kind { names: &["choice"], told: &[], written: &["choices:"] },
+];
+
+pub(super) fn check(failure: &Failure<'_>, outcome: &mut Outcome) {
+    for cause in list(&failure.why["causes"]).iter().filter(|cause| is_confirmed(cause)) {
         outcome.causes += 1;
-        if is_shown(failure, &failure.story, cause) && is_shown_at_its_time(failure, cause) {
+        if is_shown(failure, cause) && is_shown_at_its_time(failure, cause) {
             continue;
         }
-        match excuse(failure, cause, &shrunk) {
+        match excuse(failure, cause) {
             Some(excuse) => outcome.excuses.push(excuse),
             None => outcome.breaches.push(format!("cause: {}", text(&cause["change"]))),
         }
@@ -76,7 +86,8 @@ fn is_confirmed(cause: &Value) -> bool {
         && cause["sets"][0][0] != "script.messages"
 }
 
-fn is_shown(failure: &Failure<'_>, story: &[String], cause: &Value) -> bool {
+fn is_shown(failure: &Failure<'_>, cause: &Value) -> bool {
+    let story = &failure.story;
     let change = text(&cause["change"]);
     if cause["kind"] == "restored" {
         let mut skips = story.iter().filter_map(|it| it.split_once("skipped the step "));
@@ -84,7 +95,7 @@ fn is_shown(failure: &Failure<'_>, story: &[String], cause: &Value) -> bool {
     }
     // Several rules are removed together if any one of them suffices for the failure.
     list(&cause["sets"]).iter().any(|set| {
-        let words = words_of(failure, text(&set[0]), change);
+        let words = kind_of(failure, text(&set[0]), change).told;
         let node = node_of(change).filter(|_| list(&cause["sets"]).len() == 1);
         story.iter().any(|step| {
             words.iter().any(|word| matches(step, word)) && node.is_none_or(|it| step.contains(it))
@@ -139,41 +150,51 @@ fn node_of(change: &str) -> Option<&str> {
     (!node.contains(' ')).then_some(node)
 }
 
-fn words_of(failure: &Failure<'_>, path: &str, change: &str) -> &'static [&'static str] {
-    let rule = path.strip_prefix("faults.").and_then(|rest| rest.split('.').next());
-    let class = rule.map(|id| text(&failure.run["counters"]["faults"][id]["class"]));
+/// Returns the id of the rule in a path such as `faults.crash.do.disk`.
+fn rule_of(path: &str) -> Option<&str> {
+    path.strip_prefix("faults.")?.split('.').next()
+}
+
+fn kind_of(failure: &Failure<'_>, path: &str, change: &str) -> &'static Kind {
+    let class = rule_of(path).map(|id| text(&failure.run["counters"]["faults"][id]["class"]));
     for name in class.into_iter().chain([path, change]) {
-        if let Some((_, words)) = WORDS.iter().find(|(part, _)| name.contains(part)) {
-            return words;
+        if let Some(kind) = KINDS.iter().find(|it| it.names.iter().any(|part| name.contains(part)))
+        {
+            return kind;
         }
     }
     panic!("the test has no words for the change `{change}` of `{path}`")
 }
 
-fn excuse(failure: &Failure<'_>, cause: &Value, shrunk: &OnceCell<Vec<String>>) -> Option<Excuse> {
+fn excuse(failure: &Failure<'_>, cause: &Value) -> Option<Excuse> {
     if cause["kind"] == "restored" {
         return None;
     }
     if text(&cause["change"]).starts_with("without latency jitter") {
         return Some(Excuse::Jitter);
     }
+    if text(&cause["sets"][0][0]).starts_with("script.choices") {
+        return Some(Excuse::Choice);
+    }
     if has_similar_rate(failure, cause) {
         return Some(Excuse::SimilarRate);
     }
-    let shrunk = shrunk.get_or_init(|| shrunk_story(failure));
-    (!shrunk.is_empty() && !is_shown(failure, shrunk, cause)).then_some(Excuse::ShrunkAway)
+    (!has_cause(&failure.shrunk_text()?, failure, cause)).then_some(Excuse::ShrunkAway)
 }
 
-/// Returns the story of the shrunk run, which has every fault that remains.
-fn shrunk_story(failure: &Failure<'_>) -> Vec<String> {
-    let Failure { program, case, seed, property, .. } = failure;
-    let name = format!("{}{seed}{}", case.scenario, case.flags.concat());
-    let file = format!("{}.ron", name.replace(|it: char| !it.is_alphanumeric(), "_"));
-    _ = std::fs::remove_file(program.home.join(&file));
-    let shrink = format!("shrink --budget {SHRINK_BUDGET} --keep {property} -o {file}");
-    case.call(program, &words(&shrink), Some(*seed));
-    let run = Case::new(&file, 0..0).json(program, &words("run"), None);
-    story_of(&witness_of(&run, property))
+/// Returns whether the faults or the script of a shrunk scenario still have a cause.
+fn has_cause(shrunk: &str, failure: &Failure<'_>, cause: &Value) -> bool {
+    let root = SyntaxTree::parse(shrunk).unwrap().root;
+    let sections = ["faults", "script"].iter().filter_map(|name| root.field(shrunk, name));
+    let kept: String = sections.map(|section| section.text(shrunk)).collect();
+    list(&cause["sets"]).iter().any(|set| {
+        let path = text(&set[0]);
+        let written = kind_of(failure, path, text(&cause["change"])).written;
+        let is_written = written.iter().any(|spelling| kept.contains(spelling));
+        let Some(id) = rule_of(path) else { return is_written };
+        // The occurrences of a rule become `id`, `id_2` and so on, or lines for single messages.
+        kept.contains(&format!("id: \"{id}")) || written[0].starts_with("fate") && is_written
+    })
 }
 
 fn has_similar_rate(failure: &Failure<'_>, cause: &Value) -> bool {

@@ -4,7 +4,7 @@
 //!   the witness ──▶ the changes of nodes      the trace ──▶ those of files      the story ──▶ its requests
 //! ```
 
-use super::{Failure, list, text};
+use crate::laws::{Failure, list, text};
 
 /// The responses of the core protocols and of those in `tests/protocols`, each with its requests.
 const RESPONSES: [(&str, &[&str]); 12] = [
@@ -57,11 +57,15 @@ pub(super) fn missing_changes(failure: &Failure<'_>) -> Vec<String> {
     for citation in changes {
         let millis = citation["at_ns"].as_u64().unwrap() / 1_000_000;
         let node = text(&citation["node"]);
+        let fields = text(&citation["says"]).split_once(": ").map_or("", |(_, fields)| fields);
         // A change becomes visible when the sync of its handler ends.
         let is_told = failure.story.iter().any(|step| {
             let (time, sentence) = parts(step);
             let at: u64 = time.replace(['.', 's'], "").parse().unwrap();
-            at <= millis && sentence.starts_with(node) && shows_change(sentence)
+            at <= millis
+                && sentence.starts_with(node)
+                && shows_change(sentence)
+                && fields.split(", ").all(|field| sentence.contains(field))
         });
         if !is_told {
             missing.push(format!("change: {node} {}", text(&citation["says"])));
@@ -109,7 +113,9 @@ pub(super) fn missing_file_changes(failure: &Failure<'_>) -> Vec<String> {
             line.contains(&written) || line.contains(&resized) && line.ends_with(" 0 bytes")
         });
         for (time, line) in [last_rename, last_change].into_iter().flatten() {
-            if !has_file_step(&failure.story, time, file) && !is_without_effect(line, &changes) {
+            let is_rename = line.contains("renames");
+            let steps = failure.story.iter().filter(|it| it.contains(" renamed ") == is_rename);
+            if !has_file_step(steps, time, file) && !is_without_effect(line, &changes) {
                 missing.push(format!("recovery: {time} {line}"));
             }
         }
@@ -124,8 +130,8 @@ fn is_without_effect(line: &str, changes: &[(String, String)]) -> bool {
 }
 
 /// A series of writes has the time of its first.
-fn has_file_step(story: &[String], time: &str, file: &str) -> bool {
-    story.iter().map(|step| parts(step)).any(|(at, sentence)| {
+fn has_file_step<'a>(steps: impl Iterator<Item = &'a String>, time: &str, file: &str) -> bool {
+    steps.map(|step| parts(step)).any(|(at, sentence)| {
         let is_series = sentence.contains(" writes, from ") || sentence.contains("] and ");
         (at == time || is_series && at <= time)
             && has_word(sentence, file)
@@ -177,12 +183,4 @@ pub(super) fn missing_requests(story: &[String]) -> Vec<String> {
         }
     }
     missing
-}
-
-#[test]
-fn a_response_without_its_request_is_noticed() {
-    let story =
-        ["0.1s   c sent Prepare(t1) to p1", "0.2s   p1 sent Yes(t1) to c"].map(str::to_owned);
-    assert_eq!(missing_requests(&story), [""; 0]);
-    assert_eq!(missing_requests(&story[1..]), ["request: that of Yes"]);
 }
