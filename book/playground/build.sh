@@ -35,8 +35,9 @@ viewer_module() {
     echo '}'
 }
 
-cargo build --release --locked --target $TARGET --target-dir "$TARGET_DIR" \
-    --manifest-path book/playground/Cargo.toml
+# The flag omits the code that the playground cannot reach; see src/base/playground_module.rs.
+RUSTFLAGS="${RUSTFLAGS:-} --cfg playground_module" cargo build --release --locked --target $TARGET \
+    --target-dir "$TARGET_DIR" --manifest-path book/playground/Cargo.toml
 MDBOOK_OUTPUT__HTML__ADDITIONAL_JS='["playground/links.js"]' mdbook build book --dest-dir "$site"
 
 play=$site/play

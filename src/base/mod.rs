@@ -55,6 +55,7 @@ pub(crate) mod text_interner;
 
 pub(crate) mod items;
 pub(crate) mod model_version;
+pub(crate) mod playground_module;
 pub(crate) mod run_limit;
 pub(crate) mod symbol;
 

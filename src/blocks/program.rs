@@ -26,6 +26,7 @@ pub(crate) use setup::Setup;
 use crate::{
     base::{
         model_version::{Correction, ModelVersion},
+        playground_module::not_in_playground,
         text::{
             diagnostic::{Code, Diagnostic},
             sanitize::sanitize_lines,
@@ -84,6 +85,7 @@ impl Program {
             context.missing_program = Some(span);
             return None;
         };
+        not_in_playground();
         let features = if features.is_empty() {
             String::new()
         } else {

@@ -77,6 +77,7 @@ impl Protocol for Process {
     const EXAMPLE_WORKLOAD: &'static str = r#"Registers(rate: "20/s", until: "2s")"#;
     const EXAMPLE_CHECKS: &'static str = "Linearizable";
     const UNDERSTANDS: &'static [RequestKind] = requests::SUPPORTED;
+    const NEEDS_PROGRAM: bool = true;
 
     type Config = Config;
     type Message = Message;

@@ -68,6 +68,13 @@ async function compare(url) {
     }
   }
 
+  // The module omits the simulation of these, but must still explain and refuse them.
+  for (const protocol of ["Process", "Engine"]) {
+    await both({ type: "explain", term: protocol }, protocol);
+    const text = `Scenario(title: "t", protocol: ${protocol}(), workload: Registers(rate: "20/s"), run: (for: "1s"))`;
+    assert.match(JSON.stringify((await both({ type: "run", text }, protocol)).response), /--program/);
+  }
+
   const { text } = (await both({ type: "open", name: "two_phase_commit/swarm" }, "open")).response;
   const action = { type: "step", name: "ForcePromise", omitted: true };
   const broken = (await both({ type: "edit", text, action }, "edit")).response;

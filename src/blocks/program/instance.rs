@@ -14,7 +14,7 @@ use super::{
     json::{self, Object},
 };
 use crate::{
-    base::text::sanitize::sanitize_lines,
+    base::{playground_module::not_in_playground, text::sanitize::sanitize_lines},
     blocks::prelude::*,
     engine::{api::program::ExchangeError, observe::work::Work, sim::cancel::RunCancelled},
 };
@@ -87,6 +87,7 @@ impl Instance {
         call: &Call<'_>,
         perform: &mut impl FnMut(&mut Ctx<'_, P>, &str, &mut Object<'_>) -> Result<(), String>,
     ) {
+        not_in_playground();
         let event = ctx.handled_event();
         let at = ctx.true_time();
         let now = ctx.now().as_nanos();
@@ -168,6 +169,7 @@ impl Instance {
 
     /// Sends one input, after replaying the earlier ones if no live instance has seen them.
     fn exchange(&self, input: &str) -> Result<String, Failure> {
+        not_in_playground();
         let send = |slot: &Slot, input: &str| {
             slot.child.exchange(&format!(r#"{{"node":{},{input}"#, slot.id))
         };

@@ -76,6 +76,10 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     /// identically.
     const TIMERS_SCANNED_MAX: usize = 95;
 
+    /// Whether the loader rejects every scenario of the protocol unless it has a user's program.
+    #[doc(hidden)]
+    const NEEDS_PROGRAM: bool = false;
+
     /// Whether [`Protocol::final_facts`] is called.
     const HAS_FINAL_FACTS: bool = false;
 

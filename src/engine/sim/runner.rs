@@ -21,6 +21,7 @@ use super::{
 use crate::{
     base::{
         debug_text::marked,
+        playground_module::not_in_playground,
         settings::{Defaults, SettingsSchema},
         text::{decode::NamedValue, diagnostic::Diagnostic},
     },
@@ -428,9 +429,13 @@ impl<P: Protocol> ConfiguredProtocol for TypedProtocol<P> {
         applicable.map(|(_, exception)| *exception).collect()
     }
     fn simulation(&self, setup: Arc<RunSetup>) -> Box<dyn Simulation> {
+        if P::NEEDS_PROGRAM {
+            not_in_playground();
+        }
         Box::new(self.world(setup))
     }
     fn untimed(&self, setup: &RunSetup, options: UntimedOptions) -> Box<dyn UntimedDriver> {
+        not_in_playground();
         Box::new(NodeStepper::new::<P>(self.config.clone(), setup, self.catalog.clone(), options))
     }
 }
@@ -541,6 +546,7 @@ impl<P: Protocol> Simulation for World<P> {
         self.core.runtimes[usize::from(node.0)].storage.disk().tree()
     }
     fn digest(&self) -> u128 {
+        not_in_playground();
         Self::digest(self)
     }
 }

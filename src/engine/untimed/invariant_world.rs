@@ -17,6 +17,7 @@ use crate::{
     base::{
         digest::{StableHasher, digest},
         order::Order as _,
+        playground_module::not_in_playground,
     },
     engine::{
         api::{
@@ -67,6 +68,7 @@ pub(crate) struct InvariantWorld<P: Protocol> {
 
 impl<P: Protocol> InvariantWorld<P> {
     pub(crate) fn wrap(inner: TypedWorld<P>) -> Box<dyn ErasedWorld> {
+        not_in_playground();
         let mut world = Self {
             inner,
             saved: Vec::new(),

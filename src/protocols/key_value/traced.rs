@@ -56,6 +56,7 @@ impl Protocol for Engine {
     const EXAMPLE_WORKLOAD: &'static str = r#"Registers(rate: "50/s", keys: 8, until: "1s")"#;
     const EXAMPLE_CHECKS: &'static str = "Linearizable";
     const UNDERSTANDS: &'static [RequestKind] = REQUESTS;
+    const NEEDS_PROGRAM: bool = true;
 
     type Config = Config;
     type Message = NoTimers;

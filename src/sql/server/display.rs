@@ -12,7 +12,7 @@ use super::{
     wire::{Column, Message, request, response, take_frame},
 };
 use crate::{
-    base::fields::Fields,
+    base::{fields::Fields, playground_module::not_in_playground},
     sql::{
         Schema,
         lexer::{Kind, Lexeme, Lexer},
@@ -100,6 +100,7 @@ impl ClientRequest {
     }
 
     pub(crate) fn text(&self) -> String {
+        not_in_playground();
         let texts: Vec<String> =
             self.statements.iter().map(|(sql, values)| shortened(sql, values)).collect();
         clipped(&texts.join("; "), REQUEST_CHARS_MAX)

@@ -27,7 +27,10 @@ use super::{
     wire::{self, Message, request, response},
 };
 use crate::{
-    base::model_version::{Correction, ModelVersion},
+    base::{
+        model_version::{Correction, ModelVersion},
+        playground_module::not_in_playground,
+    },
     sql::{Error, Outcome},
 };
 use horizon::Horizon;
@@ -323,6 +326,7 @@ impl Proxy {
     /// Asks the server what each waiter waits for. Those that the `victim` of a deadlock has just
     /// freed keep waiting with it.
     fn find_blockers(&mut self, victim: Option<ConnectionId>) -> Result<(), Failure> {
+        not_in_playground();
         let is_blocked = |waiter: &&Waiter| waiter.held_by.is_none();
         let blocked: Vec<_> = self.waiters.iter().filter(is_blocked).map(|it| it.id).collect();
         if blocked.is_empty() {
@@ -428,6 +432,7 @@ impl Proxy {
 
     /// Sends messages of our own, which end with a query or a `Sync`, and reads all their answers.
     fn exchange(&mut self, backend: Backend, messages: &[Message]) -> Result<Answer, Failure> {
+        not_in_playground();
         let ends = messages
             .iter()
             .filter(|message| matches!(message.kind, request::QUERY | request::SYNC));

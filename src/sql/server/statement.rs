@@ -16,7 +16,7 @@ use super::{
     wire::{Message, request, response},
 };
 use crate::{
-    base::fields::Fields,
+    base::{fields::Fields, playground_module::not_in_playground},
     sql::{
         Isolation, Problem, SavepointVerb, Statement,
         lexer::{Kind, Lexeme, Lexer},
@@ -226,6 +226,7 @@ fn check_command(lexemes: &[Lexeme<'_>]) -> Result<(), Problem> {
 impl ServerSchema {
     /// Prepares a program's statement. Its columns and its errors are known when it runs.
     pub(in crate::sql) fn prepare(&self, text: &str) -> Result<Statement, Problem> {
+        not_in_playground();
         Ok(Draft::new(text)?.into_statement(None, self))
     }
 }
@@ -240,6 +241,7 @@ impl Describer {
         text: &str,
         schema: &ServerSchema,
     ) -> Result<Statement, Problem> {
+        not_in_playground();
         let draft = Draft::new(text)?;
         let description = self.describe(&draft, schema).map_err(|(problem, _)| problem)?;
         Ok(draft.into_statement(Some(description), schema))

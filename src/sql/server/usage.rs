@@ -8,7 +8,10 @@
 //! and cascades are not included; row events come from the server, and do not depend on this.
 
 use crate::{
-    base::fields::{Fields, Scalar},
+    base::{
+        fields::{Fields, Scalar},
+        playground_module::not_in_playground,
+    },
     sql::{
         Verb,
         lexer::{Kind, Lexeme, Lexer},
@@ -79,6 +82,7 @@ impl Names {
     /// Returns the columns that a plain statement on one table equates with an integer.
     /// Other values can be spelled in several ways.
     pub(super) fn equalities(&self, text: &str) -> Fields {
+        not_in_playground();
         let lexemes = Lexer::new(text).collect::<Vec<_>>();
         let mut fixed = Fields::default();
         let count = |words: &[&str]| lexemes.iter().filter(|lexeme| lexeme.is_any(words)).count();

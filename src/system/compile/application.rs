@@ -14,6 +14,7 @@ use super::program::Greeting;
 use crate::{
     base::{
         model_version::ModelVersion,
+        playground_module::not_in_playground,
         symbol::Symbol,
         text::diagnostic::{Code, Diagnostic},
     },
@@ -89,6 +90,7 @@ impl<'a> Application<'a> {
         server: Option<&ServerRequest>,
         version: ModelVersion,
     ) -> Result<Self, Diagnostic> {
+        not_in_playground();
         additions::apply(declared, settings, version);
         let runs_it = |handler: &HandlerSettings| {
             handler.r#do.iter().any(|it| matches!(it, Action::Program { .. }))

@@ -8,6 +8,7 @@
 use super::Compiler;
 use crate::{
     base::{
+        playground_module::not_in_playground,
         symbol::Symbol,
         text::{diagnostic::Diagnostic, source::Span},
     },
@@ -180,6 +181,7 @@ impl<'a> Compiler<'a> {
         source: &Source<'_>,
         is_applications: bool,
     ) -> Result<(Arc<Schema>, Vec<Problem>), Diagnostic> {
+        not_in_playground();
         let error = |problem| source.locate(&problem, Problem::to_error);
         let failed = |failure| error(problem_of(failure, 0..0));
         let application = self.application.as_ref().filter(|_| is_applications);

@@ -24,7 +24,9 @@ use super::{
     leases::schedule_renewal, notes,
 };
 use crate::{
-    base::{run_limit::with_text_steps, text::sanitize::sanitize},
+    base::{
+        playground_module::not_in_playground, run_limit::with_text_steps, text::sanitize::sanitize,
+    },
     blocks::program::{
         Call, Instance, application_boot,
         json::{Object, quote, unknown},
@@ -111,6 +113,7 @@ struct OpenRequest {
 
 impl Service {
     fn host(&mut self) -> &mut ProgramHost {
+        not_in_playground();
         self.program.get_or_insert_default()
     }
 
@@ -204,6 +207,7 @@ impl Service {
         else {
             return false;
         };
+        not_in_playground();
         let link = model(ctx).program.as_ref().expect("the program starts when the scenario loads");
         let mut instance = self.host().instance.take().unwrap_or_else(|| Instance::new(link));
         instance.call(

@@ -11,6 +11,7 @@
 
 use super::SessionId;
 use crate::{
+    base::playground_module::not_in_playground,
     blueprint::server::ServerAnswer,
     engine::sim::cancel::RunCancelled,
     sql::{
@@ -118,6 +119,7 @@ fn or_abort<T>(schema: &Schema, result: Result<T, Failure>) -> T {
 
 impl ServerLink {
     pub(super) fn new(database: usize, model: &Model) -> Self {
+        not_in_playground();
         let rules = model.server_rules.iter().filter_map(|rule| match &rule.answer {
             ServerAnswer::Accepted(own, query) if *own == database => Some(Rule {
                 query: query.clone(),
@@ -144,6 +146,7 @@ impl ServerLink {
 
     /// Works on the run's database, which it creates at first.
     pub(super) fn with<T>(&mut self, work: impl FnOnce(&mut Proxy) -> Result<T, Failure>) -> T {
+        not_in_playground();
         let proxy = self
             .proxy
             .get_or_insert_with(|| or_abort(&self.schema, on_server(&self.schema).open()));
