@@ -100,6 +100,12 @@ pub mod prelude;
 
 pub mod base;
 pub mod engine;
+#[cfg(any(test, all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    allow(dead_code, reason = "only Linux on x86-64 has a tracer")
+)]
+mod kernel;
 mod sql;
 
 mod blueprint;

@@ -36,12 +36,13 @@ use tree::{
 };
 
 /// Modules in which a float could make two machines disagree.
-const WITHOUT_FLOATS: [&str; 9] = [
+const WITHOUT_FLOATS: [&str; 10] = [
     "base",
     "blocks",
     "blueprint",
     "checkers",
     "engine",
+    "kernel",
     "logs",
     "protocols",
     "system",

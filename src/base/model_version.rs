@@ -20,7 +20,7 @@ impl ModelVersion {
     /// The version of the files that releases up to 3e164f3c saved, which state none. Version 2
     /// gives the same runs.
     pub(crate) const UNSTATED: Self = Self(1);
-    pub(crate) const CURRENT: Self = Self(6);
+    pub(crate) const CURRENT: Self = Self(7);
 
     /// Returns whether the runs of this version have the correction.
     #[inline]
@@ -262,5 +262,13 @@ corrections! {
         /// A crash leaves only a length that a file has had, and only versions that its units have
         /// had. A sync after a failed one writes whole units, and a long gap before a write is a hole.
         PossibleImagesOnly,
+    }
+
+    version 7 {
+        // Traced programs
+
+        /// The seed orders and stalls a program's threads, its timers fire, and no kill falls between
+        /// its stores to a map.
+        SeededKernel,
     }
 }

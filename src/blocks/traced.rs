@@ -5,22 +5,48 @@
 //!   any rerun             step ──▶ the tape   ──calls──▶ the disk        no process is started
 //! ```
 //!
-//! An engine with background threads may never run twice in the same way, but a story, a report and an
-//! export all come from reruns. Those replay the tape, so they show the run that has failed.
+//! A story, a report and an export all come from reruns. Those replay the tape, so they show the run that
+//! has failed, even if the program does not repeat it.
 
+mod difference;
 mod tapes;
 
-use crate::engine::{
-    api::{
-        context::Ctx,
-        program::Launcher,
-        protocol::Protocol,
-        tracer::{CallResult, FileCall, Interruption, Step, Tracer},
+pub(crate) use difference::Difference;
+
+use crate::{
+    base::{
+        draws::below,
+        ids::{Seed, Topic},
+        model_version::Correction,
+        table::Set,
+        time::Time,
     },
-    sim::runner::Catalog,
+    engine::{
+        api::{
+            context::Ctx,
+            declarations::Attachment,
+            program::Launcher,
+            protocol::Protocol,
+            remarks::Remarks,
+            tracer::{CallResult, FileCall, Interruption, KernelModel, Refusal, Step, Tracer},
+        },
+        faults::script::ChoiceKind,
+        observe::record::RunRecord,
+        sim::{runner::Catalog, setup::RunSetup},
+    },
 };
-use std::{cell::Cell, panic::AssertUnwindSafe, sync::Arc};
+use std::{
+    cell::Cell,
+    panic::AssertUnwindSafe,
+    sync::{
+        Arc, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 use tapes::{Entry, RunKey, Tape, Tapes};
+
+/// The bound of a boot's draw. A script shows the draw, so it is short.
+const MODES: u64 = 1_000_000;
 
 std::thread_local! {
     static IGNORES_TAPES: Cell<bool> = const { Cell::new(false) };
@@ -42,18 +68,29 @@ pub(crate) fn without_tapes<T>(function: impl FnOnce() -> T) -> T {
 #[derive(Clone)]
 pub(crate) struct TracedProgram(Arc<Shared>);
 
+#[expect(clippy::disallowed_types, reason = "the threads of a sweep add to them")]
+type SharedRemarks = std::sync::Mutex<Remarks>;
+
 struct Shared {
     /// A launcher keeps its own state consistent across a panic.
     launcher: AssertUnwindSafe<Arc<dyn Launcher>>,
     /// The endings of the names that are not traced.
     volatile: Vec<String>,
     tapes: Tapes,
+    is_checked: AtomicBool,
+    remarks: SharedRemarks,
 }
 
 impl TracedProgram {
     pub(crate) fn new(launcher: Arc<dyn Launcher>, volatile: Vec<String>) -> Self {
         let launcher = AssertUnwindSafe(launcher);
-        Self(Arc::new(Shared { launcher, volatile, tapes: Tapes::default() }))
+        Self(Arc::new(Shared {
+            launcher,
+            volatile,
+            tapes: Tapes::default(),
+            is_checked: AtomicBool::new(false),
+            remarks: SharedRemarks::default(),
+        }))
     }
 
     /// Returns the program of a scenario, if it traces one.
@@ -66,6 +103,28 @@ impl TracedProgram {
         self.0.launcher.warn(text);
     }
 
+    /// Adds a remark that needs no action, unless the command has one already.
+    pub(crate) fn note(&self, text: String) {
+        self.0.launcher.note(text);
+    }
+
+    /// Returns `true` once, for the first seed of a sweep, which is run twice.
+    pub(crate) fn claim_first_check(&self) -> bool {
+        !self.0.is_checked.swap(true, Ordering::Relaxed)
+    }
+
+    /// Returns the warnings that a verdict on the runs so far must have.
+    pub(crate) fn warnings_of_verdict(&self) -> Vec<String> {
+        self.0.remarks.lock().unwrap_or_else(PoisonError::into_inner).warnings()
+    }
+
+    /// Makes the reruns of a seed with this setup replay a run, which another plan may have made.
+    pub(crate) fn adopt(&self, seed: Seed, setup: &Arc<RunSetup>, run: &RunRecord) {
+        if let Some(tape) = tape_of(run) {
+            self.0.tapes.add(RunKey { seed, setup: Arc::clone(setup) }, Arc::clone(tape));
+        }
+    }
+
     pub(crate) fn begin_run<P: Protocol>(&self, ctx: &mut Ctx<'_, P>) -> TracedRun {
         let key = RunKey { seed: ctx.run_seed(), setup: Arc::clone(&ctx.core().setup) };
         let key = Some(key).filter(|_| !IGNORES_TAPES.get());
@@ -73,17 +132,45 @@ impl TracedProgram {
             Some(tape) => Source::Tape(tape),
             None => Source::Program(self.0.launcher.tracer(&self.0.volatile), Tape::default()),
         };
-        TracedRun { program: self.clone(), key, source, step_count: 0 }
+        let finished = FinishedTape::default();
+        ctx.core().observer.counters_mut().record_mut().tape =
+            Attachment::new(Arc::clone(&finished));
+        TracedRun {
+            program: self.clone(),
+            key,
+            source,
+            finished,
+            step_count: 0,
+            last_step_at: Time::ZERO,
+            survived: Set::new(),
+        }
     }
+}
+
+/// A run's record has this from its first step on, and its tape at its end.
+type FinishedTape = Arc<OnceLock<Arc<Tape>>>;
+
+fn tape_of(run: &RunRecord) -> Option<&Arc<Tape>> {
+    run.tape.get::<FinishedTape>()?.get()
+}
+
+/// Compares what a program has done in two runs that have both ended.
+pub(crate) fn find_difference(one: &RunRecord, other: &RunRecord) -> Option<Difference> {
+    difference::between(tape_of(one)?, tape_of(other)?)
 }
 
 /// One run's use of the program. Dropping it ends the process.
 pub(crate) struct TracedRun {
     program: TracedProgram,
-    /// `None` if the run leaves no tape.
+    /// `None` if the run leaves no tape for reruns.
     key: Option<RunKey>,
     source: Source,
+    finished: FinishedTape,
     step_count: usize,
+    /// The simulator's time of the latest step.
+    last_step_at: Time,
+    /// The refusals despite which the program has stored a value.
+    survived: Set<Refusal>,
 }
 
 enum Source {
@@ -98,8 +185,31 @@ impl TracedRun {
         step: Step<'_>,
         ctx: &mut Ctx<'_, P>,
     ) -> Result<String, Interruption> {
+        self.last_step_at = ctx.true_time();
         let disk = ctx.disk();
         self.perform_on(step, &|call| call.perform(&disk))
+    }
+
+    /// Draws the order and the stalls of a boot's threads. A calm script has no stalls.
+    pub(crate) fn draw_model<P: Protocol>(ctx: &mut Ctx<'_, P>) -> KernelModel {
+        if !ctx.has(Correction::SeededKernel) {
+            return KernelModel::Version6;
+        }
+        let me = ctx.me();
+        let draw = |random| below(random, MODES);
+        KernelModel::Seeded(ctx.core().draw_choice(
+            me,
+            "threads",
+            Topic::NONE,
+            ChoiceKind::Free,
+            draw,
+        ))
+    }
+
+    /// Returns the step that lets the time pass which the simulator has spent since the last one.
+    pub(crate) fn catch_up<P: Protocol>(&self, ctx: &mut Ctx<'_, P>) -> Option<Step<'static>> {
+        let elapsed = ctx.true_time().saturating_since(self.last_step_at);
+        (ctx.has(Correction::SeededKernel) && !elapsed.is_zero()).then_some(Step::Pass(elapsed))
     }
 
     /// Kills the process, if one has started.
@@ -132,8 +242,8 @@ impl TracedRun {
                     calls.push((call, result));
                     result
                 });
-                let refused_call = tracer.refused_call();
-                tape.entries.push(Entry { calls, result: result.clone(), refused_call });
+                let observations = tracer.observe();
+                tape.entries.push(Entry { calls, result: result.clone(), observations });
                 result
             }
         }
@@ -155,9 +265,21 @@ impl TracedRun {
         self.steps_taken().iter().any(|entry| !entry.calls.is_empty())
     }
 
-    /// Names the latest call of the current process that was refused because it is not modelled.
-    pub(crate) fn refused_call(&self) -> Option<&'static str> {
-        self.steps_taken().last()?.refused_call
+    /// Returns the refusals of the current boot, the latest last.
+    fn refusals(&self) -> &[Refusal] {
+        self.steps_taken().last().map_or(&[], |entry| &entry.observations.refusals)
+    }
+
+    /// Notes that the program has stored a value, and so has a way around all refusals so far.
+    pub(crate) fn note_success(&mut self) {
+        for refusal in self.refusals().to_vec() {
+            self.survived.insert(refusal);
+        }
+    }
+
+    /// Returns the latest refusal of the current boot that may be the cause of a failure.
+    pub(crate) fn suspect_refusal(&self) -> Option<&Refusal> {
+        self.refusals().iter().rfind(|refusal| !self.survived.contains(*refusal))
     }
 
     pub(crate) fn warn(&self, text: &str) {
@@ -178,8 +300,21 @@ impl TracedRun {
 
     /// Ends a run that no rerun can outlast, and keeps its tape.
     pub(crate) fn finish(self) {
-        if let (Some(key), Source::Program(_, tape)) = (self.key, self.source) {
-            self.program.0.tapes.add(key, tape);
-        }
+        let tape = match self.source {
+            Source::Tape(tape) => tape,
+            Source::Program(mut tracer, tape) => {
+                let remarks = tracer.finish();
+                let Shared { launcher, remarks: all, .. } = &*self.program.0;
+                launcher.add_remarks(&remarks);
+                all.lock().unwrap_or_else(PoisonError::into_inner).add(&remarks);
+
+                let tape = Arc::new(tape);
+                if let Some(key) = self.key {
+                    self.program.0.tapes.add(key, Arc::clone(&tape));
+                }
+                tape
+            }
+        };
+        _ = self.finished.set(tape);
     }
 }

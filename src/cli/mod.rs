@@ -22,6 +22,8 @@ mod compat;
 mod commands;
 mod support;
 pub(crate) mod test_sweep;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod tracer;
 
 pub mod exit;
 
@@ -325,7 +327,8 @@ fn execute(
     for warning in launcher.map(ProgramLauncher::warnings).unwrap_or_default() {
         environment.eprint(&format!("warning: {warning}\n"));
     }
-    for note in server.map(Postgres::cache_notes).unwrap_or_default() {
+    let notes = server.map(Postgres::cache_notes).unwrap_or_default();
+    for note in launcher.and_then(ProgramLauncher::take_note).into_iter().chain(notes) {
         environment.eprint(&format!("note: {note}\n"));
     }
     if let Some((message, failure)) = server.and_then(Postgres::finish) {

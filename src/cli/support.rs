@@ -22,11 +22,11 @@ pub(super) mod program;
 pub(super) mod schema_files;
 pub(super) mod shell;
 #[cfg_attr(not(unix), expect(dead_code, reason = "only the watchdog uses it there"))]
-mod stopwatch;
+pub(super) mod stopwatch;
 mod stray;
 pub(super) mod summary;
 #[cfg(unix)]
-mod temporary_folder;
+pub(super) mod temporary_folder;
 pub(super) mod threads;
 pub(super) mod unoptimized;
 pub(super) mod walk;

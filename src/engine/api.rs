@@ -18,6 +18,7 @@ pub mod invariants;
 pub(crate) mod program;
 pub mod protocol;
 pub mod random;
+pub(crate) mod remarks;
 pub mod replayable;
 pub mod test_bench;
 pub(crate) mod tracer;

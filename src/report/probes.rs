@@ -14,7 +14,7 @@ use crate::{
     engine::{
         api::protocol::CircuitState,
         faults::FaultAction,
-        observe::{inspect::NodeGauges, trace::Recording},
+        observe::inspect::NodeGauges,
         sim::runner::{Simulation, StopReason},
     },
     report::prelude::*,
@@ -44,8 +44,7 @@ impl GaugeSeries {
             |rule: &crate::engine::faults::FaultRule| matches!(rule.what, FaultAction::Slow { .. });
         let takes_time = !plan.setup.service.is_empty() || plan.setup.rules.iter().any(is_slow);
         let Some(events_max) = run.repeatable_events() else { return Self::default() };
-        let mut world = plan.configured.simulation(plan.setup.clone());
-        world.reset(run.seed, Recording::HashOnly);
+        let mut world = plan.start_rerun(run);
         let mut probes = Self::sample_run(run, world.as_mut(), events_max);
         if !run.has_panicked() && run.end.outcome == StopReason::Finished {
             assert_eq!(world.trace().hash(), run.hash, "the rerun reproduces the run");

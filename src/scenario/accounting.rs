@@ -52,6 +52,7 @@ use crate::{
         ids::ClientId,
         text::{line_index::LineIndex, plural::plural},
     },
+    blocks::traced::TracedProgram,
     blueprint::coverage::{ModelCoverage, findings::ModelFinding, situations::Situations},
     engine::{
         clients::{RequestStream, StoppedClient},
@@ -249,6 +250,8 @@ pub(crate) enum GapKind {
     Model,
     /// An omitted step that no run reached.
     Step,
+    /// A call that a traced program was refused, or a file that it wrote outside its folder.
+    Program,
 }
 
 #[expect(clippy::ref_option, reason = "serde passes a reference")]
@@ -289,9 +292,15 @@ impl Gap {
 }
 
 impl Account {
-    /// Returns what is known before a run.
+    /// Returns the warnings of the file, and those of a traced program's runs so far.
     pub(crate) fn of(plan: &Plan) -> Self {
-        let gaps = Gap::of_warnings(plan, &plan.warnings).collect();
+        let mut gaps: Vec<_> = Gap::of_warnings(plan, &plan.warnings).collect();
+        if let Some(program) = TracedProgram::of(&plan.catalog) {
+            let warnings = program.warnings_of_verdict().into_iter();
+            gaps.extend(
+                warnings.map(|text| Gap::new(Severity::Warning, GapKind::Program, None, text)),
+            );
+        }
         Self { gaps, left_out: omissions(plan, &Situations::default()), ..Self::default() }
     }
 

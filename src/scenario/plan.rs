@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     base::{ids::EventId, text::decode::decode_named},
+    blocks::traced::TracedProgram,
     blueprint::server::independently,
     checkers::{
         CheckEntry, EndOfRun, PropertyInfo, UnmetObligations, selection, serial,
@@ -133,6 +134,16 @@ impl Plan {
         let streams = setup.workload.streams();
         let has_users_check = self.checks.iter().any(|check| check.is_users);
         Runner { plan: self, setup, simulation, checks, streams, seed: Seed(0), has_users_check }
+    }
+
+    /// Returns a simulation that repeats a run, without recording it. A traced program is replayed.
+    pub(crate) fn start_rerun(&self, run: &Run) -> Box<dyn Simulation> {
+        if let Some(program) = TracedProgram::of(&self.catalog) {
+            program.adopt(run.seed, &self.setup, run.record());
+        }
+        let mut simulation = self.configured.simulation(self.setup.clone());
+        simulation.reset(run.seed, Recording::HashOnly);
+        simulation
     }
 
     /// Creates fresh checkers, in scenario order.

@@ -24,12 +24,13 @@
 use super::{
     floors::whole_key,
     nondeterminism::{self, LIKELY_CAUSES, ReportHasher},
-    repetition::warn_unless_failure_repeats,
+    repetition::warn_unless_run_repeats,
     sweep_stats::NONDETERMINISM,
     verdict::is_checker_panic,
 };
 use crate::{
     blocks::program::with_fresh_child,
+    blocks::traced::TracedProgram,
     blueprint::server::with_fresh_copies,
     engine::{
         api::program::FAILURE_PREFIX,
@@ -228,8 +229,10 @@ impl<'p> Worker<'p> {
                 self.rerun = self.plan.runner();
             }
         }
-        if fails && is_new {
-            warn_unless_failure_repeats(self.plan, seed, self.catch);
+        let is_first =
+            TracedProgram::of(&self.plan.catalog).is_some_and(TracedProgram::claim_first_check);
+        if fails && is_new || is_sampled || is_first {
+            warn_unless_run_repeats(self.plan, seed, self.catch);
         }
         if result.is_err() {
             self.primary = self.plan.runner();
@@ -314,7 +317,13 @@ fn is_stopped(result: &Result<CheckedRun, String>) -> bool {
 /// Flattens a panic message. Of a program's failure, it keeps only the summary and the place.
 fn one_line(panic: &str) -> String {
     if panic.starts_with(FAILURE_PREFIX) {
-        return panic.lines().take(2).collect::<Vec<_>>().join("; ");
+        // The second line may only announce the error output.
+        return panic
+            .lines()
+            .take(2)
+            .filter(|line| !line.ends_with("output:"))
+            .collect::<Vec<_>>()
+            .join("; ");
     }
     panic.replace('\n', " ")
 }

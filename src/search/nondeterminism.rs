@@ -52,7 +52,7 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
         return None;
     }
     if !plan.catalog.traced_program.is_empty() {
-        super::repetition::warn_unless_failure_repeats(plan, seed, catch);
+        super::repetition::warn_unless_run_repeats(plan, seed, catch);
         return None;
     }
     let record = || {

@@ -1,41 +1,49 @@
-//! Warns if a traced program does not repeat a run.
+//! Checks that a traced program repeats a run, and warns if it does not.
 //!
 //! ```text
 //!   seed ──▶ its tape       ──▶ calls and failures
 //!        └─▶ new processes  ──▶ calls and failures      a difference is a warning
 //! ```
 //!
-//! Background threads make many engines differ between runs. What one run has shown still stands, so
-//! this is no failure, as it is for other programs.
+//! The kernel cannot control everything, such as `rdrand` or the machine's files. What one run has shown
+//! still stands, so this is no failure, as it is for other programs.
 
 use super::{block::PanicCatcher, shrink::CapturedRun};
 use crate::{
-    blocks::traced::{TracedProgram, without_tapes},
+    base::text::sanitize::sanitize,
+    blocks::traced::{Difference, TracedProgram, find_difference, without_tapes},
     engine::sim::cancel::CANCELLED_MESSAGE,
     search::prelude::*,
 };
 
-/// Runs a seed again with new processes, if its scenario traces a program and the seed fails.
-pub(crate) fn warn_unless_failure_repeats(plan: &Plan, seed: Seed, catch: &PanicCatcher) {
+/// Runs a seed again with new processes, if its scenario traces a program.
+pub(crate) fn warn_unless_run_repeats(plan: &Plan, seed: Seed, catch: &PanicCatcher) {
     let Some(program) = TracedProgram::of(&plan.catalog) else { return };
     let record = || {
         let captured = CapturedRun::of(plan, seed, catch);
         (captured.panic.as_deref() != Some(CANCELLED_MESSAGE)).then_some(captured)
     };
-    let Some(first) = record().filter(|first| !first.fingerprints().is_empty()) else { return };
+    let Some(first) = record() else { return };
     let Some(second) = without_tapes(record) else { return };
 
-    if first.fingerprints() != second.fingerprints() {
+    let address = format!("{}@{seed}", plan.name);
+    let has_failed = !first.fingerprints().is_empty();
+    if has_failed && first.fingerprints() != second.fingerprints() {
         program.warn(format!(
-            "{}@{seed} has not failed in the same way when it was run again, so another command may \
-             not reproduce it; the failure stands, and this output shows it",
-            plan.name
+            "{address} has not failed in the same way when it was run again, so another command may \
+             not reproduce it; the failure stands, and this output shows it"
         ));
-    } else if first.run.hash != second.run.hash {
-        program.warn(
-            "the program's file calls differ between two runs of a seed, as they do with background \
-             threads; its failure repeats, but `shrink` may not reduce it"
-                .to_owned(),
-        );
+    }
+    match find_difference(first.run.record(), second.run.record()) {
+        None => {}
+        Some(Difference::Calls(text)) => program.warn(format!(
+            "the program differs between two runs of {address}: {}; look for a file outside its folder \
+             that changes, or for `rdrand`",
+            sanitize(&text)
+        )),
+        Some(Difference::Bytes(write)) => program.note(format!(
+            "two runs of {address} make the same calls, but differ in the bytes of {}",
+            sanitize(&write)
+        )),
     }
 }

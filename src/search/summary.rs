@@ -435,7 +435,12 @@ impl<'a> SummaryWriter<'a> {
 
     /// Writes the gaps that no other line or diagnostic shows.
     fn gaps(&mut self, account: &Account, is_told: &dyn Fn(&Gap) -> bool) {
-        for (index, gap) in account.gaps.iter().enumerate().filter(|(_, gap)| !is_told(gap)) {
+        for (index, gap) in account
+            .gaps
+            .iter()
+            .enumerate()
+            .filter(|(_, gap)| !is_told(gap) && gap.kind != GapKind::Program)
+        {
             let is_same =
                 |earlier: &Gap| (earlier.seed, &earlier.message) == (gap.seed, &gap.message);
             match (gap.seed, gap.severity) {

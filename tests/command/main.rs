@@ -30,6 +30,7 @@ mod hangs;
 mod invariants;
 mod javascript;
 mod kept;
+mod kernel;
 mod latency;
 #[path = "../common/laws/mod.rs"]
 mod laws;

@@ -10,12 +10,12 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 #![expect(clippy::disallowed_methods, reason = "it waits for processes")]
 
-use crate::{parallel::map_in_parallel, programs::Folder};
+use crate::programs::Folder;
 use serde_json::Value;
 use std::{
     fs,
-    path::Path,
-    process::{Command, Stdio},
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
     time::Duration,
 };
 
@@ -34,7 +34,7 @@ const SAVE: &str = r#"echo "$value" >"$key"; sync "$key""#;
 fn with_driver(name: &str, on_open: &str, on_set: &str) -> Folder {
     let folder = Folder::new(&format!("traced_{name}"));
     let script = format!(
-        "home=$PWD; cd \"$SPLITBRAIN_DATA\"; echo \"$$ $PWD\" >>\"$home/boots\"\n{on_open}\necho ok\n\
+        "home=$PWD; cd \"$SPLITBRAIN_DATA\"; echo >>\"$home/boots\"\n{on_open}\necho ok\n\
          while read -r verb key value; do case $verb in\n\
          get) value=; [ ! -f \"$key\" ] || read -r value <\"$key\"; echo \"ok ${{value:--}}\";;\n\
          set) {on_set}; echo ok;;\nclose) echo ok;;\nesac; done\n"
@@ -47,19 +47,55 @@ fn with_driver(name: &str, on_open: &str, on_set: &str) -> Folder {
 /// Runs the scenario with further arguments, and checks that nothing outlives the command.
 #[track_caller]
 fn run(folder: &Folder, code: i32, arguments: &[&str]) -> String {
-    let screen = folder.expect(code, &[&RUN[..], arguments].concat());
+    call(folder, code, &[&RUN[..], arguments].concat())
+}
+
+/// Returns a command whose scratch folders and processes `leftovers` finds.
+pub(crate) fn command(folder: &Folder, arguments: &[&str]) -> Command {
+    fs::create_dir_all(folder.0.join("scratch")).unwrap();
+    let mut command = folder.command(arguments);
+    command.env("TMPDIR", folder.0.join("scratch"));
+    command
+}
+
+/// Calls splitbrain, and checks that nothing outlives it. Returns both its outputs on one line.
+#[track_caller]
+pub(crate) fn call(folder: &Folder, code: i32, arguments: &[&str]) -> String {
+    let output = command(folder, arguments).output().unwrap();
+    let screen = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{arguments:?}: {screen}");
     assert_eq!(leftovers(folder), [""; 0]);
     screen.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the boots whose process or scratch folder still exists.
+/// Compiles a program of `tests` into the folder. Rust links with this compiler, so it is present.
+pub(crate) fn compile(folder: &Folder, source: &str) {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
+    let program = folder.0.join(source.file_stem().unwrap());
+    let mut compiler = Command::new("cc");
+    assert!(
+        compiler
+            .arg(&source)
+            .args(["-w", "-pthread", "-o"])
+            .arg(program)
+            .status()
+            .unwrap()
+            .success()
+    );
+}
+
+/// Lists the scratch folders and the traced processes of the folder's commands.
 fn leftovers(folder: &Folder) -> Vec<String> {
-    let remains = |line: &&str| {
-        let (process, data) = line.split_once(' ').unwrap();
-        let status = fs::read_to_string(format!("/proc/{process}/stat"));
-        status.is_ok_and(|it| !it.contains(") Z ")) || Path::new(data).parent().unwrap().exists()
+    let scratch = folder.0.join("scratch");
+    let variable = format!("TMPDIR={}\0", scratch.display());
+    let is_traced = |process: &PathBuf| {
+        let environment = fs::read(process.join("environ")).unwrap_or_default();
+        let environment = String::from_utf8_lossy(&environment);
+        environment.contains(&variable) && environment.contains("SPLITBRAIN_DATA=")
     };
-    folder.read("boots").lines().filter(remains).map(str::to_owned).collect()
+    let entries = |folder: &Path| fs::read_dir(folder).unwrap().flatten().map(|entry| entry.path());
+    let found = entries(&scratch).chain(entries(Path::new("/proc")).filter(is_traced));
+    found.map(|path| path.display().to_string()).collect()
 }
 
 /// Returns the fingerprint of an engine whose recovery answers with this error.
@@ -123,6 +159,36 @@ fn the_story_and_the_export_show_the_run_that_failed_although_no_other_does() {
 }
 
 #[test]
+fn a_sweep_saves_a_failure_that_does_not_repeat() {
+    let on_set = format!(r#"[ "$(wc -l <"$home/boots")" -gt 1 ] || value=wrong; {SAVE}"#);
+    let folder = with_driver("unrepeatable_sweep", "", &on_set);
+    let sweep = ["sweep", "s.ron", "-n", "1", "--artifacts", "kept", "--program", "sh driver.sh"];
+    let screen = call(&folder, 1, &sweep);
+    let kept = screen.split(' ').find(|word| word.starts_with("kept/")).unwrap();
+    assert!(folder.read(&format!("{kept}/run.txt")).contains("key 0 is damaged"));
+    assert_eq!(folder.read(&format!("{kept}/files/db/key0")), "wrong\n");
+}
+
+#[test]
+fn a_pass_names_the_refused_calls_and_the_files_outside_the_folder() {
+    let folder = with_driver("remarks", "ln -s a b; ln -s c d; echo x >/tmp/private", SAVE);
+    let expected = [
+        "does not model symbolic links, and has refused the call (at most 2 times in a boot)",
+        "/tmp/private",
+    ];
+    let screen = run(&folder, 0, &[]);
+    assert!(expected.iter().all(|text| screen.contains(text)), "{screen}");
+
+    let sweep = ["sweep", "s.ron", "-n", "2", "-f", "json", "--program", "sh driver.sh"];
+    let json: Value =
+        serde_json::from_slice(&command(&folder, &sweep).output().unwrap().stdout).unwrap();
+    let gaps = json[0]["gaps"].as_array().unwrap().iter().filter(|gap| gap["kind"] == "program");
+    let messages: Vec<_> = gaps.map(|gap| gap["message"].as_str().unwrap()).collect();
+    assert!(messages.len() == 2 && messages[0].contains(expected[0]), "{json}");
+    assert!(messages[1].contains(expected[1]), "{json}");
+}
+
+#[test]
 fn a_program_whose_files_are_not_all_traced_never_passes() {
     for (name, on_open, on_set, reason) in [
         (
@@ -182,7 +248,6 @@ fn a_recovery_that_fails_is_the_failure_of_its_seed() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_recovery_that_hangs_is_killed_and_its_files_can_be_exported() {
     let folder = with_driver("hang", "if [ -f key0 ]; then sleep 60; fi", SAVE);
     let screen = run(&folder, 1, &["--program-timeout", "1s", "--export", "files"]);
@@ -219,24 +284,37 @@ fn a_clean_close_must_keep_every_write() {
     assert!(screen.contains("db closed its engine, and opened it again"), "{screen}");
 }
 
+fn send_signal(child: &Child, signal: &str) {
+    let kill = format!("kill -s {signal} {}", child.id());
+    assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_pause_of_splitbrain_is_no_hang_of_the_program() {
+    let on_set = format!(r#": >"$home/busy"; until [ -f "$home/resumed" ]; do :; done; {SAVE}"#);
+    let folder = with_driver("pause", "", &on_set);
+    let mut command = command(&folder, &[&RUN[..], &["--program-timeout", "2s"]].concat());
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    wait_until(|| folder.0.join("busy").exists());
+    send_signal(&child, "STOP");
+    std::thread::sleep(Duration::from_secs(3));
+    send_signal(&child, "CONT");
+    std::thread::sleep(Duration::from_millis(300));
+    folder.write("resumed", "");
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+}
+
 #[test]
 #[ignore = "slow"]
 fn no_process_and_no_folder_outlives_a_signal() {
     for signal in ["INT", "KILL"] {
-        let folder = with_driver(
-            signal,
-            "",
-            r#"sh -c 'echo "$$ $PWD" >>"$0/boots"; exec sleep 60' "$home""#,
-        );
-        let mut command = folder.command(&[&RUN[..], &["--program-timeout", "60s"]].concat());
+        let folder = with_driver(signal, "", "sleep 60 & while :; do :; done");
+        let mut command = command(&folder, &[&RUN[..], &["--program-timeout", "60s"]].concat());
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        wait_until(|| {
-            fs::read_to_string(folder.0.join("boots")).is_ok_and(|it| it.lines().count() == 2)
-        });
-        assert_eq!(leftovers(&folder).len(), 2);
+        wait_until(|| leftovers(&folder).len() == 3);
 
-        let kill = format!("kill -s {signal} {}", child.id());
-        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+        send_signal(&child, signal);
         assert_eq!(child.wait().unwrap().code(), (signal == "INT").then_some(130));
         wait_until(|| leftovers(&folder).is_empty());
     }
@@ -249,50 +327,46 @@ fn each_way_to_write_and_sync_has_its_verdict() {
     const LOSS: (i32, &str) = (1, "crash_consistency");
     let folder = Folder::new("traced_calls");
     let engines = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/engines");
-    // Rust links with this compiler, so it is present.
-    let mut compiler = Command::new("cc");
-    compiler
-        .arg(engines.join("calls.c"))
-        .args(["-w", "-pthread", "-o"])
-        .arg(folder.0.join("calls"));
-    assert!(compiler.status().unwrap().success());
+    compile(&folder, "engines/calls.c");
 
+    let [ext4, posix] = ["file_system=Ext4", "file_system=Posix"];
+    let kills = r#"faults=[(id: "kill", when: EachEffect(chance: "5%"), do: Crash(node: Actor, down: "2ms", disk: KeepCache))]"#;
+    let often = r#"faults=[(id: "power", when: EachEffect(chance: "5%"), do: Crash(node: Actor, down: "2ms"))]"#;
     let cases = [
-        ("fdatasync dsync rwf_dsync dup fork thread fallocate syncfs", "Ext4", PASS),
-        ("msync timed_wait random nested_unsynced", "Ext4", PASS),
-        ("nested", "Posix", PASS),
-        ("unsynced sync_file_range late_thread map_unsynced msync_first_page", "Ext4", LOSS),
-        ("nested_unsynced", "Posix", LOSS),
-        ("mprotect", "Ext4", (3, "log differs at offset")),
-        ("uring", "Ext4", (3, "does not model `io_uring`")),
-        ("link", "Ext4", (3, "does not model hard links")),
+        ("fdatasync dsync rwf_dsync dup fork thread fallocate syncfs", ext4, PASS),
+        ("msync timed_wait random nested_unsynced modes late_write", ext4, PASS),
+        ("nested", posix, PASS),
+        ("map_counter", kills, PASS),
+        ("unsynced sync_file_range map_unsynced msync_first_page timer", ext4, LOSS),
+        ("late_thread early_answer early_sync", often, LOSS),
+        ("nested_unsynced", posix, LOSS),
+        ("probe", ext4, (1, "died of SIGABRT")),
+        ("exchange", ext4, (0, "does not model `RENAME_EXCHANGE`")),
+        ("mprotect", ext4, (3, "log differs at offset")),
+        ("uring", ext4, (3, "does not model `io_uring`")),
+        ("link", ext4, (3, "does not model hard links")),
+        ("attribute", ext4, (3, "does not model extended attributes")),
+        ("beside", ext4, (3, "has read what an earlier boot wrote to /splitbrain/log")),
     ];
-    let each = |&(ways, system, verdict): &(&'static str, _, _)| {
-        ways.split(' ').map(move |way| (way, system, verdict))
-    };
-    map_in_parallel(
-        &cases.iter().flat_map(each).collect::<Vec<_>>(),
-        |(way, system, (code, text))| {
-            let scenario = engines.join("power.ron");
+    let scenario = engines.join("power.ron");
+    for (ways, setting, (code, text)) in cases {
+        for way in ways.split(' ') {
             let program = format!("./calls {way}");
-            let arguments = [
+            let sweep = [
+                "sweep",
+                scenario.to_str().unwrap(),
                 "-n",
                 "8",
-                "-j",
-                "1",
                 "--program",
                 &program,
                 "--set",
-                &format!("file_system={system}"),
+                setting,
             ];
-            let screen = folder
-                .expect(*code, &[&["sweep", scenario.to_str().unwrap()], &arguments[..]].concat());
-            assert!(
-                screen.split_whitespace().collect::<Vec<_>>().join(" ").contains(text),
-                "{way}: {screen}"
-            );
-        },
-    );
+            let screen = call(&folder, code, &sweep);
+            assert!(screen.contains(text), "{way}: {screen}");
+            assert!(!screen.contains("two runs of"), "{way}: {screen}");
+        }
+    }
 }
 
 #[test]

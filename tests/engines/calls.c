@@ -3,6 +3,7 @@
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -20,7 +22,8 @@ enum { RECORD = 512, PAGE = 4096, CAPACITY = 1 << 18 };
 
 static const char *way;
 static char records[CAPACITY], line[RECORD], *map;
-static int file, size;
+static int file, size, answers = STDOUT_FILENO, *counter;
+static sem_t asked, started, done;
 
 static void sync_directory(const char *path) {
     int directory = open(path, O_RDONLY);
@@ -31,6 +34,44 @@ static void sync_directory(const char *path) {
 static void *sync_file(void *unused) {
     fdatasync(file);
     return NULL;
+}
+
+static void *sync_on_request(void *unused) {
+    while (sem_wait(&asked) == 0) {
+        sem_post(&started);
+        fdatasync(file);
+        sem_post(&done);
+    }
+    return NULL;
+}
+
+static void *empty_log_later(void *unused) {
+    usleep(50000);
+    ftruncate(file, 0);
+    return sync_file(NULL);
+}
+
+static void start(void *(*function)(void *)) {
+    pthread_t thread;
+    pthread_create(&thread, NULL, function, NULL);
+}
+
+// Maps a count of bytes, which is stored after them and precedes them in the order of the files' names.
+static void map_counter(void) {
+    int own = open("count", O_CREAT | O_RDWR, 0644);
+    ftruncate(own, PAGE);
+    counter = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, own, 0);
+    if (size < *counter) abort();
+}
+
+// Leaves a directory that its owner cannot change, and expects the modes of an earlier boot.
+static void check_modes(void) {
+    struct stat status;
+    if (stat(".", &status) < 0 || (status.st_mode & 0777) != 0700) abort();
+    if (stat("sealed", &status) == 0 && (status.st_mode & 0777) != 0500) abort();
+    mkdir("sealed", 0700);
+    close(open("sealed/segment", O_CREAT | O_WRONLY, 0600));
+    chmod("sealed", 0500);
 }
 
 static void wait_for_time_of_day(void) {
@@ -57,15 +98,16 @@ static void create_random_name(void) {
 }
 
 static void open_log(void) {
-    int is_mapped = IS("msync") || IS("msync_first_page") || IS("map_unsynced") || IS("mprotect");
+    int is_mapped = IS("msync") || IS("msync_first_page") || IS("map_unsynced") || IS("mprotect") ||
+                    IS("map_counter");
     int is_nested = IS("nested") || IS("nested_unsynced");
     if (is_nested) mkdir("inner", 0755);
     int flags = O_CREAT | O_RDWR | (is_mapped ? 0 : O_APPEND) | (IS("dsync") ? O_DSYNC : 0);
-    file = open(is_nested ? "inner/log" : "log", flags, 0644);
+    file = open(is_nested ? "inner/log" : IS("beside") ? "../log" : "log", flags, 0644);
     int length = read(file, records, CAPACITY);
     while (size + RECORD <= length && records[size] == 's') size += RECORD;
     ftruncate(file, is_mapped ? CAPACITY : size);
-    fsync(file);
+    if (!IS("beside")) fsync(file);
     sync_directory(".");
     if (IS("nested")) sync_directory("inner");
 
@@ -77,6 +119,14 @@ static void open_log(void) {
     if (IS("link") && link("log", "other") < 0) exit(9);
     if (IS("timed_wait")) wait_for_time_of_day();
     if (IS("random")) create_random_name();
+    if (IS("beside")) write(open("lock", O_CREAT | O_WRONLY, 0644), "locked", 6);
+    if (IS("probe") && syscall(SYS_io_uring_setup, 8, line) < 0 && size > 0) abort();
+    if (IS("exchange")) renameat2(AT_FDCWD, "log", AT_FDCWD, "other", RENAME_EXCHANGE);
+    if (IS("modes")) check_modes();
+    if (IS("map_counter")) map_counter();
+    if (IS("timer")) start(empty_log_later);
+    if (IS("early_sync") || IS("early_answer")) start(sync_on_request);
+    if (IS("early_answer")) answers = dup(STDOUT_FILENO);
 }
 
 // Returns whether the whole record is written.
@@ -84,7 +134,8 @@ static int append(void) {
     struct iovec parts[] = {{line, 100}, {line + 100, RECORD - 100}};
     if (map) {
         memcpy(map + size, line, RECORD);
-        if (!IS("map_unsynced")) msync(map + (IS("msync_first_page") ? 0 : size / PAGE * PAGE), PAGE, MS_SYNC);
+        if (counter) *counter = size + RECORD;
+        if (!IS("map_unsynced") && !counter) msync(map + (IS("msync_first_page") ? 0 : size / PAGE * PAGE), PAGE, MS_SYNC);
         return 1;
     }
     if (IS("fork")) {
@@ -93,8 +144,15 @@ static int append(void) {
         return wait(&status) > 0 && status == 0;
     }
     if (IS("rwf_dsync")) return pwritev2(file, parts, 2, -1, RWF_DSYNC) == RECORD;
+    if (IS("early_sync")) {
+        sem_post(&asked);
+        sem_wait(&started);
+    }
     if (writev(file, parts, 2) != RECORD) return 0;
 
+    if (IS("early_sync")) return sem_wait(&done) == 0;
+    if (IS("early_answer")) return sem_post(&asked) == 0;
+    if (IS("attribute") && fsetxattr(file, "user.size", &size, sizeof size, 0) < 0) return 0;
     if (IS("thread") || IS("late_thread")) {
         pthread_t thread;
         pthread_create(&thread, NULL, sync_file, NULL);
@@ -102,7 +160,7 @@ static int append(void) {
     }
     if (IS("sync_file_range")) return sync_file_range(file, 0, 0, 7) == 0;
     if (IS("syncfs")) return syncfs(file) == 0;
-    return IS("dsync") || IS("unsynced") || fdatasync(file) == 0;
+    return IS("dsync") || IS("unsynced") || IS("beside") || fdatasync(file) == 0;
 }
 
 static const char *find(const char *request) {
@@ -116,6 +174,9 @@ static const char *find(const char *request) {
 int main(int argc, char **argv) {
     way = argv[1];
     if (chdir(getenv("SPLITBRAIN_DATA")) < 0) return 1;
+    sem_init(&asked, 0, 0);
+    sem_init(&started, 0, 0);
+    sem_init(&done, 0, 0);
     open_log();
     dprintf(STDOUT_FILENO, "ok\n");
     while (memset(line, 0, RECORD), fgets(line, RECORD, stdin)) {
@@ -125,7 +186,8 @@ int main(int argc, char **argv) {
         } else if (append()) {
             memcpy(records + size, line, RECORD);
             size += RECORD;
-            dprintf(STDOUT_FILENO, "ok\n");
+            dprintf(answers, "ok\n");
+            if (IS("late_write")) write(open("notes", O_CREAT | O_WRONLY | O_APPEND, 0644), "served\n", 7);
         } else {
             dprintf(STDOUT_FILENO, "err %m\n");
         }

@@ -4,7 +4,7 @@
 #   tests/engines/check.sh SPLITBRAIN [SEEDS]
 #
 # It needs Linux on x86-64, and Debian's packages g++, libsqlite3-dev, libleveldb-dev, librocksdb-dev,
-# golang-go and golang-github-coreos-bbolt-dev. The drivers are left in target/engines.
+# golang-go and golang-github-coreos-bbolt-dev. The drivers are left in target/engines, for `repeat.sh`.
 set -euo pipefail
 splitbrain=$(realpath "$1")
 seeds=${2:-500}

@@ -16,10 +16,11 @@ cp book/playground/*.js "$TOOLS/page/static"
 cp tests/browser/labels.js "$TOOLS/page/static"
 cp tests/javascript/viewer.d.ts "$TOOLS/page/report"
 cp sdk/vscode/extension.js "$TOOLS/extension.cjs"
+cp tests/engines/nedb.cjs "$TOOLS"
 cd "$TOOLS"
 
 # package.json pins the tools' versions, so no lock file is written.
 npm install --no-package-lock --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error
-node_modules/.bin/eslint --max-warnings 0 ./*.mjs extension.cjs page/*.js page/static/*.js
+node_modules/.bin/eslint --max-warnings 0 ./*.mjs extension.cjs nedb.cjs page/*.js page/static/*.js
 node_modules/.bin/tsc --checkJs --strict --noEmit
 node_modules/.bin/tsc --checkJs --strict --noEmit --project tsconfig.page.json

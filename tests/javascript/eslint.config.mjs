@@ -8,4 +8,5 @@ export default [
   // tsc knows the browser's globals, and reports undefined names.
   { files: ["page/**/*.js"], rules: { "no-undef": "off" } },
   { files: ["wasm.mjs"], languageOptions: { globals: nodeGlobals } },
+  { files: ["nedb.cjs"], languageOptions: { globals: { ...nodeGlobals, require: false } } },
 ];

@@ -20,10 +20,11 @@ use crate::{
 };
 
 /// The allowed imports of each module. A row names only rows above it, so there is no cycle.
-const ALLOWED_IMPORTS: [(&str, &[&str]); 23] = [
+const ALLOWED_IMPORTS: [(&str, &[&str]); 24] = [
     ("base", &[]),
     ("sql", &["base"]),
     ("engine", &["base"]),
+    ("kernel", &["base", "engine"]),
     ("blueprint", &["base", "sql", "engine"]),
     ("vocabulary", &["base", "sql", "engine"]),
     ("trackers", &["base", "engine", "vocabulary"]),

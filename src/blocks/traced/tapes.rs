@@ -10,7 +10,7 @@
 use crate::{
     base::ids::Seed,
     engine::{
-        api::tracer::{CallResult, FileCall, Interruption},
+        api::tracer::{CallResult, FileCall, Interruption, Observations, SystemCall},
         sim::setup::RunSetup,
     },
 };
@@ -30,11 +30,17 @@ pub(super) struct RunKey {
     pub(super) setup: Arc<RunSetup>,
 }
 
+impl PartialEq for RunKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.seed == other.seed && Arc::ptr_eq(&self.setup, &other.setup)
+    }
+}
+
 /// What the program has done in one step.
 pub(super) struct Entry {
     pub(super) calls: Vec<(FileCall, CallResult)>,
     pub(super) result: Result<String, Interruption>,
-    pub(super) refused_call: Option<&'static str>,
+    pub(super) observations: Observations,
 }
 
 #[derive(Default)]
@@ -49,7 +55,11 @@ impl Tape {
         let of_call = |(call, _): &(FileCall, _)| 2 * size_of::<FileCall>() + call.data_bytes();
         let of_entry = |entry: &Entry| {
             let output = entry.result.as_ref().map_or(0, String::len);
-            size_of::<Entry>() + output + entry.calls.iter().map(of_call).sum::<usize>()
+            let system_calls = entry.observations.system_calls.len() * size_of::<SystemCall>();
+            size_of::<Entry>()
+                + output
+                + system_calls
+                + entry.calls.iter().map(of_call).sum::<usize>()
         };
         self.entries.iter().map(of_entry).sum()
     }
@@ -63,10 +73,17 @@ struct Shelf {
 }
 
 impl Shelf {
-    fn push(&mut self, key: RunKey, tape: Tape) {
+    fn remove(&mut self, key: &RunKey) {
+        let index = self.tapes.iter().position(|(it, ..)| it == key);
+        if let Some((.., bytes)) = index.and_then(|index| self.tapes.remove(index)) {
+            self.bytes -= bytes;
+        }
+    }
+
+    fn push(&mut self, key: RunKey, tape: Arc<Tape>) {
         let bytes = tape.bytes();
         self.bytes += bytes;
-        self.tapes.push_back((key, Arc::new(tape), bytes));
+        self.tapes.push_back((key, tape, bytes));
     }
 }
 
@@ -83,14 +100,15 @@ impl Tapes {
     pub(super) fn find(&self, key: &RunKey) -> Option<Arc<Tape>> {
         let shelves = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut tapes = shelves.failed.tapes.iter().chain(&shelves.recent.tapes);
-        let found =
-            tapes.find(|(it, ..)| it.seed == key.seed && Arc::ptr_eq(&it.setup, &key.setup));
+        let found = tapes.find(|(it, ..)| it == key);
         found.map(|(_, tape, _)| Arc::clone(tape))
     }
 
-    pub(super) fn add(&self, key: RunKey, tape: Tape) {
+    pub(super) fn add(&self, key: RunKey, tape: Arc<Tape>) {
         let Shelves { failed, recent } =
             &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        failed.remove(&key);
+        recent.remove(&key);
         if tape.has_failed && failed.bytes < FAILED_BYTES_MAX {
             return failed.push(key, tape);
         }

@@ -9,7 +9,7 @@
 //! seed, and does not abort the command.
 
 mod export;
-mod files;
+pub(super) mod files;
 mod hints;
 mod screen;
 mod simulate;

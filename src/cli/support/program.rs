@@ -8,21 +8,24 @@
 //! The command is split into words as a shell would, but no shell runs it, and nothing is expanded.
 
 #[cfg(unix)]
-mod child;
+pub(crate) mod child;
 #[cfg(unix)]
-mod time_limit;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod tracer;
+pub(crate) mod time_limit;
 
 use super::threads::INTERRUPTED;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+use crate::cli::tracer;
 use crate::{
     base::time::Duration,
-    engine::api::program::{Connection, IdleChild, Launcher, Purpose},
+    engine::api::{
+        program::{Connection, IdleChild, Launcher, Purpose},
+        remarks::Remarks,
+    },
     search::summary::shell_quote,
 };
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock, PoisonError, atomic::Ordering},
+    sync::{Arc, MutexGuard, OnceLock, PoisonError, atomic::Ordering},
 };
 
 /// The timeout under a debugger: a year, which no session reaches.
@@ -42,7 +45,7 @@ pub(crate) struct ProgramArguments {
     program: Option<CommandLine>,
 
     /// The wall-clock time that the program may take for one event; by default it has 5s, without
-    /// the time for which it waits for a processor.
+    /// the time for which it waits for a processor. A traced program's time is always processor time.
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout,
           help_heading = "Your own code")]
     program_timeout: Option<Duration>,
@@ -85,10 +88,10 @@ pub(super) fn interpreter_of(file: &str) -> Option<&'static str> {
 
 /// A command as the user wrote it, and its words.
 #[derive(Clone, Debug)]
-struct CommandLine {
+pub(crate) struct CommandLine {
     text: String,
     /// Never empty.
-    words: Vec<String>,
+    pub(crate) words: Vec<String>,
 }
 
 impl CommandLine {
@@ -133,6 +136,16 @@ pub(crate) enum HostFailure {
 #[expect(clippy::disallowed_types, reason = "threads pass children on to each other")]
 type IdleChildren = std::sync::Mutex<Vec<IdleChild>>;
 
+/// What traced runs leave for the end of the command.
+#[derive(Debug, Default)]
+struct Closing {
+    note: Option<String>,
+    remarks: Remarks,
+}
+
+#[expect(clippy::disallowed_types, reason = "any thread of a sweep adds to it")]
+type SharedClosing = std::sync::Mutex<Closing>;
+
 /// Starts the children of one splitbrain command.
 #[derive(Debug)]
 pub(crate) struct ProgramLauncher {
@@ -144,6 +157,7 @@ pub(crate) struct ProgramLauncher {
     abort_message: OnceLock<String>,
     host_failure: Arc<OnceLock<HostFailure>>,
     idle: IdleChildren,
+    closing: SharedClosing,
     #[cfg(unix)]
     children: child::Children,
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -160,6 +174,7 @@ impl ProgramLauncher {
             timeout,
             folder,
             idle: IdleChildren::default(),
+            closing: SharedClosing::default(),
             abort_message: OnceLock::new(),
             host_failure,
             #[cfg(unix)]
@@ -203,12 +218,20 @@ impl ProgramLauncher {
         Some(message)
     }
 
+    fn closing(&self) -> MutexGuard<'_, Closing> {
+        self.closing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn take_note(&self) -> Option<String> {
+        self.closing().note.take()
+    }
+
     /// Returns the distinct warnings of all children, in order. Call it after `finish`.
     pub(crate) fn warnings(&self) -> Vec<String> {
+        let warnings = self.closing().remarks.warnings();
         #[cfg(unix)]
-        return self.children.warnings();
-        #[cfg(not(unix))]
-        Vec::new()
+        let warnings = [warnings, self.children.warnings()].concat();
+        warnings
     }
 }
 
@@ -241,6 +264,15 @@ impl Launcher for ProgramLauncher {
     #[cfg(unix)]
     fn warn(&self, text: String) {
         self.children.warn(text);
+    }
+
+    fn note(&self, text: String) {
+        let note = &mut self.closing().note;
+        *note = note.take().into_iter().chain([text]).min();
+    }
+
+    fn add_remarks(&self, remarks: &Remarks) {
+        self.closing().remarks.add(remarks);
     }
 
     fn keep(&self, child: IdleChild) {

@@ -18,7 +18,7 @@ const TICK: Duration = Duration::from_millis(10);
 const SLOWDOWN_MAX: u32 = 30;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Processes {
+pub(crate) enum Processes {
     One(i32),
     Group(i32),
     /// A thread of this process.
@@ -26,9 +26,9 @@ pub(super) enum Processes {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Sample {
-    processor_time: Duration,
-    can_run: bool,
+pub(crate) struct Sample {
+    pub(crate) processor_time: Duration,
+    pub(crate) can_run: bool,
 }
 
 /// The fields of a file `stat` in `/proc`.
@@ -66,14 +66,14 @@ pub(super) fn state_of(process: i32) -> Option<char> {
 }
 
 impl Processes {
-    pub(super) fn this_thread() -> Self {
+    pub(crate) fn this_thread() -> Self {
         let folder = std::fs::read_link("/proc/thread-self").ok();
         let id = folder.and_then(|folder| folder.file_name()?.to_str()?.parse().ok());
         // No thread has the id 0, so it counts the wall clock.
         Self::Thread(id.unwrap_or(0))
     }
 
-    fn sample(self) -> Sample {
+    pub(crate) fn sample(self) -> Sample {
         let root = Path::new("/proc");
         let (folders, group) = match self {
             Self::Thread(thread) => {

@@ -26,13 +26,14 @@ use std::{
     time::Duration,
 };
 
-const GUARD_SCRIPT: &str = r#"trap '' HUP INT TERM; cat >/dev/null; rm -rf -- "$1""#;
+const GUARD_SCRIPT: &str =
+    r#"trap '' HUP INT TERM; cat >/dev/null; chmod -R u+rwx -- "$1"; rm -rf -- "$1""#;
 /// A folder in memory, which is used if it has this many free bytes.
 const MEMORY: (&str, u64) = ("/dev/shm", 2 << 30);
 const REMOVAL_TIME_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub(super) struct TemporaryFolder {
+pub(crate) struct TemporaryFolder {
     path: PathBuf,
     account: Option<(u32, u32)>,
     /// The guard and its pipe, until the folder is removed.
@@ -61,7 +62,7 @@ fn create_passable(path: &Path) -> io::Result<()> {
 impl TemporaryFolder {
     /// `account` has the ids of the user and the group that own its subfolders, if not ours.
     #[expect(clippy::disallowed_methods, reason = "other users must not predict the name")]
-    pub(super) fn create(account: Option<(u32, u32)>) -> io::Result<Self> {
+    pub(crate) fn create(account: Option<(u32, u32)>) -> io::Result<Self> {
         let name = format!("splitbrain-{:08x}", rand::random::<u32>());
         let path = parent(account.is_some()).join(name);
         let (reader, writer) = io::pipe()?;
@@ -80,13 +81,13 @@ impl TemporaryFolder {
     }
 
     /// Returns a standard output that keeps the folder for as long as a process has it.
-    pub(super) fn hold(&self) -> io::Result<PipeWriter> {
+    pub(crate) fn hold(&self) -> io::Result<PipeWriter> {
         let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner);
         guard.as_ref().ok_or_else(|| io::Error::other("the command has ended"))?.1.try_clone()
     }
 
     /// Creates a subfolder, with an empty `data` that only the account's user can open.
-    pub(super) fn add_subfolder(&self) -> io::Result<Subfolder> {
+    pub(crate) fn add_subfolder(&self) -> io::Result<Subfolder> {
         // All paths have the same length, because some programs write theirs into their files.
         let path =
             self.path.join(format!("{:08x}", self.subfolders.fetch_add(1, Ordering::Relaxed)));
@@ -98,7 +99,7 @@ impl TemporaryFolder {
         Ok(folder)
     }
 
-    pub(super) fn remove(&self) {
+    pub(crate) fn remove(&self) {
         if let Some((mut guard, pipe)) =
             self.guard.lock().unwrap_or_else(PoisonError::into_inner).take()
         {
@@ -116,16 +117,39 @@ impl Drop for TemporaryFolder {
 
 /// The files of one cluster, or of a program. Dropping it removes them.
 #[derive(Debug)]
-pub(super) struct Subfolder(pub(super) PathBuf);
+pub(crate) struct Subfolder(pub(crate) PathBuf);
 
 impl Subfolder {
-    pub(super) fn data(&self) -> PathBuf {
+    pub(crate) fn data(&self) -> PathBuf {
         self.0.join("data")
     }
 }
 
 impl Drop for Subfolder {
     fn drop(&mut self) {
-        _ = std::fs::remove_dir_all(&self.0);
+        _ = remove_tree(&self.0);
     }
+}
+
+/// Removes a folder if it exists, even if a program has made some of its directories read-only.
+pub(crate) fn remove_tree(folder: &Path) -> io::Result<()> {
+    match std::fs::remove_dir_all(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            open_directories(folder)?;
+            std::fs::remove_dir_all(folder)
+        }
+        result => result,
+    }
+}
+
+fn open_directories(folder: &Path) -> io::Result<()> {
+    std::fs::set_permissions(folder, Permissions::from_mode(0o700))?;
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            open_directories(&entry.path())?;
+        }
+    }
+    Ok(())
 }

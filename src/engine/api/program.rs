@@ -8,7 +8,7 @@
 //! Only the command line implements these traits, and only for a command that it was given. No
 //! lower layer can name a program, so no file can start one.
 
-use super::{context::Ctx, tracer::Tracer};
+use super::{context::Ctx, remarks::Remarks, tracer::Tracer};
 use crate::engine::{events::named::PRINT_EVENT, prelude::*};
 use std::{
     fmt::{self, Debug},
@@ -39,6 +39,12 @@ pub(crate) trait Launcher: Debug + Send + Sync {
 
     /// Adds a warning, which is printed when the command ends.
     fn warn(&self, _text: String) {}
+
+    /// Adds a remark that needs no action. Only the least one is printed, when the command ends.
+    fn note(&self, _text: String) {}
+
+    /// Adds those of a traced run. They are printed when the command ends.
+    fn add_remarks(&self, _remarks: &Remarks) {}
 
     /// Keeps a child that a thread no longer needs, until the command ends or `take` returns it.
     fn keep(&self, _child: IdleChild) {}

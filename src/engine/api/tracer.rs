@@ -4,14 +4,18 @@
 //!   a protocol ──Step──▶ Tracer (in `cli`) ──FileCall──▶ DiskHandle ──▶ a count or an error
 //! ```
 //!
-//! The program works in a real folder, so reads, locks and threads need no emulation. Only its changes
-//! come here, and the simulated disk decides their results.
+//! The program runs on the simulated kernel, in a real folder. Only its changes of that folder come here,
+//! and the simulated disk decides their results.
 
-use super::disk_handle::DiskHandle;
-use crate::engine::storage::{
-    disk::{FileTree, OpenFile},
-    session::{Call, CallError, Reply},
+use super::{disk_handle::DiskHandle, remarks::Remarks};
+use crate::{
+    base::time::Duration,
+    engine::storage::{
+        disk::{FileTree, OpenFile},
+        session::{Call, CallError, Reply},
+    },
 };
+use std::fmt;
 
 /// A change that a program makes in its folder, or a sync. Paths are relative to that folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +41,8 @@ pub(crate) enum FileCall {
         path: String,
         offset: u64,
         bytes: Vec<u8>,
+        /// Whether no crash falls between the previous store and this one.
+        is_further: bool,
     },
     SetLength {
         path: String,
@@ -60,6 +66,15 @@ pub(crate) enum FileCall {
 /// For a write that is short, the number of bytes that it has written.
 pub(crate) type CallResult = Result<Option<usize>, CallError>;
 
+/// What decides the order of a boot's threads, and its clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KernelModel {
+    /// With the draw that decides its switches and stalls.
+    Seeded(u64),
+    /// One order, no stalls, and a time of day that counts its readings.
+    Version6,
+}
+
 /// What a tracer does next with its program.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(
@@ -68,10 +83,12 @@ pub(crate) type CallResult = Result<Option<usize>, CallError>;
 )]
 pub(crate) enum Step<'a> {
     /// Starts a process in a folder with these files, and waits for its first line.
-    Boot(&'a FileTree),
+    Boot(&'a FileTree, KernelModel),
     /// Sends a line, and waits for the answer.
     Request(&'a str),
-    /// Waits until no thread has work.
+    /// Lets simulated time pass, so that timers fire.
+    Pass(Duration),
+    /// Waits until no thread has work, or is stalled.
     Settle,
     /// Closes the program's input, and waits until it exits.
     Exit,
@@ -96,6 +113,59 @@ pub(crate) enum Interruption {
     Unmodelled(String),
 }
 
+/// Something that a program has asked for, and has not got.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    expect(dead_code, reason = "only Linux on x86-64 has a tracer")
+)]
+pub(crate) enum Refusal {
+    /// A call or a feature that is not modelled, such as "hard links".
+    Call(String),
+    /// A connection to this address, at which the program has not listened.
+    Connection(String),
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Call(call) => {
+                write!(f, "splitbrain does not model {call}, and has refused the call")
+            }
+            Self::Connection(address) => write!(
+                f,
+                "splitbrain has refused a connection to {address} (only a server that the program \
+                 starts can be reached, since no crash would test the files of another)"
+            ),
+        }
+    }
+}
+
+/// A system call that has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SystemCall {
+    /// The virtual id.
+    pub(crate) thread: i32,
+    pub(crate) name: &'static str,
+    /// An error is its negated number. The tracer does not see the result of every call.
+    pub(crate) result: Option<i64>,
+}
+
+impl fmt::Display for SystemCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}` by thread {}", self.name, self.thread)?;
+        self.result.map_or(Ok(()), |result| write!(f, " with the result {result}"))
+    }
+}
+
+/// What a tracer has seen in a step, apart from its file calls and its output.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Observations {
+    pub(crate) system_calls: Vec<SystemCall>,
+    /// Those of the whole boot, the latest last.
+    pub(crate) refusals: Vec<Refusal>,
+}
+
 /// Runs the processes of one run, one after another, in the same folder. Dropping it ends them.
 pub(crate) trait Tracer {
     /// Returns what the program has written to its standard output during the step.
@@ -105,8 +175,34 @@ pub(crate) trait Tracer {
         disk: &mut dyn FnMut(FileCall) -> CallResult,
     ) -> Result<String, Interruption>;
 
-    /// Names the latest call of the current process that was refused because it is not modelled.
-    fn refused_call(&self) -> Option<&'static str>;
+    /// Call it after each step.
+    fn observe(&mut self) -> Observations;
+
+    /// Ends the last boot, and returns the remarks of all.
+    fn finish(&mut self) -> Remarks;
+}
+
+/// Omits the written bytes.
+impl fmt::Display for FileCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Create(path) | Self::MakeDirectory(path) => write!(f, "the creation of {path}"),
+            Self::Rename { from, to } => write!(f, "the rename of {from} to {to}"),
+            Self::Remove(path) => write!(f, "the removal of {path}"),
+            Self::Write { path, offset, bytes } | Self::Store { path, offset, bytes, .. } => {
+                write!(f, "a write of {path}[{offset}..{}]", offset + bytes.len() as u64)
+            }
+            Self::SetLength { path, length } => write!(f, "a resize of {path} to {length} bytes"),
+            Self::Reserve { path, offset, length } => {
+                write!(f, "a reservation of {path}[{offset}..{}]", offset + length)
+            }
+            Self::Sync(path) | Self::SyncDirectory(path) => write!(f, "a sync of {path}"),
+            Self::SyncRange { path, offset, length } => {
+                write!(f, "a sync of {path}[{offset}..{}]", offset + length)
+            }
+            Self::SyncAll => f.write_str("a sync of all files"),
+        }
+    }
 }
 
 impl FileCall {
@@ -128,8 +224,8 @@ impl FileCall {
             Self::Write { ref path, offset, ref bytes } => {
                 Call::Write { file: open(disk, path)?, offset, bytes }
             }
-            Self::Store { ref path, offset, ref bytes } => {
-                Call::Store { file: open(disk, path)?, offset, bytes }
+            Self::Store { ref path, offset, ref bytes, is_further } => {
+                Call::Store { file: open(disk, path)?, offset, bytes, is_further }
             }
             Self::SetLength { ref path, length } => Call::SetLength(open(disk, path)?, length),
             Self::Reserve { ref path, offset, length } => {

@@ -4,7 +4,7 @@
 //! reports read it through `Run::record`. None of it enters the trace hash.
 
 use super::{tally::Tally, trace::details::RunDetails, work::WorkNote};
-use crate::base::time::Duration;
+use crate::{base::time::Duration, engine::api::declarations::Attachment};
 use std::sync::Arc;
 
 /// The private part of a run's result.
@@ -17,6 +17,8 @@ pub(crate) struct RunRecord {
     /// The lifetimes of a program's leases.
     pub(crate) expiries: Vec<Duration>,
     pub(crate) tally: Tally,
+    /// What a traced program has done, so that any rerun can replay it.
+    pub(crate) tape: Attachment,
 }
 
 impl RunRecord {
@@ -25,5 +27,6 @@ impl RunRecord {
         self.work.clear();
         self.expiries.clear();
         self.tally.clear();
+        self.tape = Attachment::default();
     }
 }

@@ -77,11 +77,16 @@ impl Effect {
         match self {
             Self::File(change) => Some(change),
             Self::Call(call) => match &**call {
-                HandleEffect::Change(change) => Some(change),
+                HandleEffect::Change(change) | HandleEffect::FurtherStore(change) => Some(change),
                 _ => None,
             },
             _ => None,
         }
+    }
+
+    /// Returns whether no crash can separate the effect from the one before it.
+    pub(crate) fn is_inseparable(&self) -> bool {
+        matches!(self, Self::Call(call) if matches!(**call, HandleEffect::FurtherStore(_)))
     }
 
     /// Returns whether the effect writes or syncs storage. Such effects must keep the order in

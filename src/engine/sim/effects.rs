@@ -407,7 +407,13 @@ impl Core {
     /// Decrements the number of deferred effects left before an injected crash. Returns true when
     /// the crash is due.
     fn count_down_to_crash(&mut self, node: NodeId) -> bool {
-        match self.runtime(node).pending_crash() {
+        let runtime = self.runtime(node);
+        if runtime.pending_crash().is_some()
+            && runtime.deferred.front().is_some_and(Effect::is_inseparable)
+        {
+            return false;
+        }
+        match runtime.pending_crash() {
             Some(crash) if crash.effects_left == 0 => true,
             Some(crash) => {
                 crash.effects_left -= 1;

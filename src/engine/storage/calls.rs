@@ -87,6 +87,9 @@ pub(crate) enum HandleEffect {
     ShortWrite(ShortWrite),
     /// The process closes its storage engine, and will open it again.
     Close,
+    /// A further page that has changed in a map since the last call. The order of such stores is
+    /// unknown, so no crash falls between them.
+    FurtherStore(FileEffect),
 }
 
 impl HandleEffect {
@@ -99,7 +102,7 @@ impl HandleEffect {
 impl fmt::Display for HandleEffect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Change(effect) => effect.fmt(f),
+            Self::Change(effect) | Self::FurtherStore(effect) => effect.fmt(f),
             Self::Sync { target, .. } => write!(f, "syncs {target}"),
             Self::ShortWrite(write) => write!(f, "has written {}: the disk is full", write.noun()),
             Self::NoSpace(name) => write!(f, "cannot extend {name}: the disk is full"),
@@ -139,7 +142,7 @@ impl CallState {
 impl Core {
     pub(crate) fn perform_call(&mut self, node: NodeId, effect: HandleEffect) -> HandlerFlow {
         match effect {
-            HandleEffect::Change(change) => {
+            HandleEffect::Change(change) | HandleEffect::FurtherStore(change) => {
                 self.trace_file_effect(node, &change);
                 let stamp = self.stamp();
                 self.storage(node).disk_mut().apply(&change, stamp);

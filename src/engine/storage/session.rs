@@ -83,6 +83,8 @@ pub(crate) enum Call<'a> {
         file: OpenFile,
         offset: u64,
         bytes: &'a [u8],
+        /// Whether no crash falls between the previous store and this one.
+        is_further: bool,
     },
 }
 
@@ -296,7 +298,9 @@ impl Session {
             Call::Read { file, offset, length } => self.read(file, offset, length),
             Call::Write { bytes: [], .. } | Call::Store { bytes: [], .. } => Ok(Reply::Done),
             Call::Write { file, offset, bytes } => self.write(file, offset, bytes),
-            Call::Store { file, offset, bytes } => self.store(file, offset, bytes),
+            Call::Store { file, offset, bytes, is_further } => {
+                self.store(file, offset, bytes, is_further)
+            }
             Call::Length(file) => Ok(Reply::Number(self.current(file)?.1.into())),
             Call::SetLength(file, length) => self.set_length(file, length),
             Call::Reserve { file, offset, length } => self.reserve(file, offset, length),

@@ -132,6 +132,8 @@ fn signature(call: Call<'_>) -> Signature {
         Call::MakeDirectory(path) => [11, hash_text(path), 0, 0],
         Call::SyncRange { file, offset, length } => [12, file.id.as_u64(), offset, length],
         Call::Reserve { file, offset, length } => [13, file.id.as_u64(), offset, length],
-        Call::Store { file, offset, bytes } => [14, file.id.as_u64(), offset, bytes.len() as u64],
+        Call::Store { file, offset, bytes, .. } => {
+            [14, file.id.as_u64(), offset, bytes.len() as u64]
+        }
     }
 }

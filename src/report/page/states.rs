@@ -14,7 +14,7 @@
 use super::{super::text::sanitize, diff, strings::StringInterner};
 use crate::{
     base::order::Order as _,
-    engine::observe::{inspect::NodeView, trace::Recording},
+    engine::observe::inspect::NodeView,
     report::{node_snapshot::status_text, prelude::*},
 };
 use serde::Serialize;
@@ -73,8 +73,7 @@ impl StateHistory {
         let nodes = run.catalog.nodes.len();
         let mut states = Self { nodes: empty_diffs(nodes), ..Self::default() };
         let Some(events_max) = run.repeatable_events() else { return states };
-        let mut world = plan.configured.simulation(plan.setup.clone());
-        world.reset(run.seed, Recording::HashOnly);
+        let mut world = plan.start_rerun(run);
         // All events before the window collapse into one initial step.
         let first = window.start as u32;
         let last = run.entries[window].last().map_or(0, |entry| entry.event.0);

@@ -55,9 +55,11 @@ pub(crate) fn render_line(
     if quarantined > 0 {
         parts.push(format!("{} in quarantine", plural(quarantined, "failure")));
     }
-    // The warnings about the scenario's text are on standard error.
+    // The warnings about the scenario's text and about a traced program are on standard error.
     let warnings = account.gaps.iter().filter(|gap| gap.severity == Severity::Warning);
-    if let count @ 1.. = warnings.filter(|gap| gap.kind != GapKind::Scenario).count() {
+    if let count @ 1.. =
+        warnings.filter(|gap| !matches!(gap.kind, GapKind::Scenario | GapKind::Program)).count()
+    {
         parts.push(format!("{}, see --verbose", plural(count, "warning")));
     }
     if result.ending == SweepStopReason::TimeLimit {

@@ -13,7 +13,7 @@ use crate::{
         prelude::*,
         support::{file_tree, panics::catch_panic},
     },
-    engine::observe::trace::{Recording, TraceKind},
+    engine::{observe::trace::TraceKind, storage::disk::FileTree},
 };
 use std::{
     io::ErrorKind,
@@ -25,22 +25,34 @@ const FOLDER: &str = "files";
 
 /// Writes the files below `run_folder`, in place of an earlier export. Returns the folder of each node.
 pub(super) fn export(run: &Run, plan: &Plan, run_folder: &Path) -> Result<Vec<String>, String> {
+    let disks = after_crashes(run, plan);
+    if disks.is_empty() {
+        return Err("--export files: no node of this run has files after a crash".to_owned());
+    }
+    write(disks, run, run_folder)
+}
+
+/// Returns the files of each node that has any after its last crash before the violation.
+pub(crate) fn after_crashes(run: &Run, plan: &Plan) -> Vec<(NodeId, FileTree)> {
     let crashes = last_crashes(run);
     let mut disks = Vec::new();
     // A crash in one node's first boot may be followed by a panic in another's.
     _ = catch_panic(|| {
-        let mut simulation = plan.configured.simulation(plan.setup.clone());
-        simulation.reset(run.seed, Recording::HashOnly);
+        let mut simulation = plan.start_rerun(run);
         for (crash, node) in &crashes {
             while simulation.trace().latest() < *crash && simulation.step() {}
             disks.push((*node, simulation.files(*node)));
         }
     });
     disks.retain(|(_, files)| !files.0.is_empty());
-    if disks.is_empty() {
-        return Err("--export files: no node of this run has files after a crash".to_owned());
-    }
+    disks
+}
 
+pub(crate) fn write(
+    disks: Vec<(NodeId, FileTree)>,
+    run: &Run,
+    run_folder: &Path,
+) -> Result<Vec<String>, String> {
     let folder = run_folder.join(FOLDER);
     if let Err(error) = std::fs::remove_dir_all(&folder)
         && error.kind() != ErrorKind::NotFound

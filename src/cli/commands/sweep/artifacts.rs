@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   fingerprint ──smallest seed──▶ shrink ──▶ DIR/path/of/scenario/[variant/]property-shape/
-//!                                              scenario.ron · guard.ron · run.txt · report.html · diagrams
+//!                                              scenario.ron · guard.ron · run.txt · report.html · diagrams · files/
 //! ```
 //!
 //! There is one directory per fingerprint, since many seeds may hit the same bug. Its path includes
@@ -18,12 +18,17 @@ use crate::{
     },
     cli::{
         commands::{
-            run::report_files,
+            run::{files, report_files},
             shrink::{fingerprint_file_name, guard_text, scenario_folder, shrink_run},
         },
         support::{
-            address::short_address, ci::ArtifactFolders, file_io, lookup::ScenarioIndex,
-            panics::displayed, paths::canonical_path, shell::shell_path,
+            address::short_address,
+            ci::ArtifactFolders,
+            file_io,
+            lookup::ScenarioIndex,
+            panics::{catch_panic, displayed},
+            paths::canonical_path,
+            shell::shell_path,
         },
     },
     diagnosis::{regression, shrunk::format_sizes},
@@ -31,16 +36,16 @@ use crate::{
         page::{PageOptions, page},
         screen::{SummaryContext, plain_screen},
     },
-    scenario::load::load,
+    scenario::{load::load, plan::Plan, run::Run},
     search::{
         fingerprint::Fingerprint,
-        shrink::ShrinkResult,
+        shrink::{CapturedRun, ShrinkResult},
         summary::{program_flags, shell_quote},
         sweep::{SweepResult, WorkerStopReason},
         sweep_stats::FailureSummary,
     },
 };
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The maximum number of runs spent shrinking one failure.
 const RUNS_MAX: u32 = 5_000;
@@ -84,7 +89,19 @@ impl SweepSession<'_> {
         let address = short_address(&ScenarioIndex::scan(), &case.file.path, seed, &edits);
         let registry = self.environment.registry;
         match shrink_run(registry, (plan, seed, address.clone()), fingerprint, RUNS_MAX) {
-            Err(why) => Ok(format!("\nshrunk    {fingerprint}@{seed}: {why}\n")),
+            Err(why) => {
+                let mut text = format!("\nshrunk    {fingerprint}@{seed}: {why}\n");
+                // The program may never repeat the failure, but the sweep's tape has it.
+                if let Some(folder) = self.artifact_folder(case, fingerprint)
+                    && !plan.catalog.traced_program.is_empty()
+                {
+                    let run = CapturedRun::of(plan, seed, &|function| catch_panic(function));
+                    self.save_run(&displayed(run), plan, &address, &folder)?;
+                    text += &format!("kept      {}\n", folder.display());
+                    artifacts.insert(fingerprint.to_string(), folder);
+                }
+                Ok(text)
+            }
             Ok(shrunk) => {
                 let after = format_sizes(shrunk.before, shrunk.draft.size());
                 let mut text = format!("\nshrunk    {fingerprint}@{seed}: {after}\n");
@@ -92,7 +109,8 @@ impl SweepSession<'_> {
                 if self.arguments.shrink {
                     text.extend(shrunk.draft.story.iter().skip(3).map(|it| format!("  {it}\n")));
                 }
-                if let Some(folder) = self.save_artifacts(case, fingerprint, &shrunk)? {
+                if let Some(folder) = self.artifact_folder(case, fingerprint) {
+                    self.save_shrunk(case, fingerprint, &shrunk, &folder)?;
                     text += &format!("kept      {}\n", folder.display());
                     let guard = guard_text(registry, (plan, seed, address), fingerprint, shrunk);
                     let path = folder.join("guard.ron");
@@ -111,37 +129,53 @@ impl SweepSession<'_> {
         }
     }
 
-    /// Writes a shrunk failure to its own directory, if `--artifacts` is set.
-    fn save_artifacts(
+    /// Returns the directory of a failure, if `--artifacts` is set.
+    fn artifact_folder(
+        &self,
+        case: &ScenarioVariant,
+        fingerprint: &Fingerprint,
+    ) -> Option<PathBuf> {
+        let edits = [&case.head.sets[..], &case.head.variation].concat();
+        let scenario = scenario_folder(&canonical_path(&case.file.path), &edits);
+        Some(
+            self.arguments
+                .artifacts
+                .as_ref()?
+                .join(scenario)
+                .join(fingerprint_file_name(fingerprint)),
+        )
+    }
+
+    fn save_shrunk(
         &self,
         case: &ScenarioVariant,
         fingerprint: &Fingerprint,
         shrunk: &ShrinkResult,
-    ) -> Result<Option<PathBuf>, String> {
-        let Some(root) = &self.arguments.artifacts else { return Ok(None) };
-        let edits = [&case.head.sets[..], &case.head.variation].concat();
-        let folder = root
-            .join(scenario_folder(&canonical_path(&case.file.path), &edits))
-            .join(fingerprint_file_name(fingerprint));
+        folder: &Path,
+    ) -> Result<(), String> {
         let run = &displayed(shrunk.seen.clone());
         let scenario = regression::scenario_text(&shrunk.draft, &fingerprint.property);
-        let address = folder.join(format!("scenario.ron@{}", run.seed));
-        let program = &self.environment.program;
-        let command = format!("{program} run {}{}", shell_path(&address), program_flags());
-        let footer =
-            SummaryContext { expected: None, reproduce: command.clone(), reports: Vec::new() };
-
+        let address = shell_path(&folder.join(format!("scenario.ron@{}", run.seed)));
         // A user's program can fail to start again, and the original settings are the next best.
         let plan = load(self.environment.registry, &run.name, &EditedText::new(&scenario)).ok();
-        let plan = plan.as_ref().unwrap_or(&case.file.plan);
+        self.save_run(run, plan.as_ref().unwrap_or(&case.file.plan), &address, folder)?;
+        file_io::write(&folder.join("scenario.ron"), &scenario)
+    }
+
+    /// Writes the output and the report of a run, and the files that a traced program's crash has left.
+    fn save_run(&self, run: &Run, plan: &Plan, address: &str, folder: &Path) -> Result<(), String> {
+        let command = format!("{} run {address}{}", self.environment.program, program_flags());
+        let footer =
+            SummaryContext { expected: None, reproduce: command.clone(), reports: Vec::new() };
         let page = page(run, plan, &PageOptions { command, ..PageOptions::default() });
-        let mut files = report_files(run, plan, page);
-        files.push(("run.txt".to_owned(), plain_screen(run, &footer)));
-        files.push(("scenario.ron".to_owned(), scenario));
-        for (file, text) in files {
-            let path = folder.join(file);
-            file_io::write(&path, &text)?;
+        let mut texts = report_files(run, plan, page);
+        texts.push(("run.txt".to_owned(), plain_screen(run, &footer)));
+        for (file, text) in texts {
+            file_io::write(&folder.join(file), &text)?;
         }
-        Ok(Some(folder))
+        if !plan.catalog.traced_program.is_empty() {
+            files::write(files::after_crashes(run, plan), run, folder)?;
+        }
+        Ok(())
     }
 }

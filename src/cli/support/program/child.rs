@@ -162,7 +162,7 @@ impl Children {
 }
 
 /// Says why a command did not start, and how to name the program instead.
-pub(super) fn start_error(
+pub(crate) fn start_error(
     command: &CommandLine,
     folder: Option<&Path>,
     error: &io::Error,

@@ -20,10 +20,19 @@ const START_TIMEOUT_MIN: time::Duration = time::Duration::from_secs(10);
 const QUIET_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     Start,
     Setup,
     Run,
+}
+
+/// `timeout` is the value of `--program-timeout`.
+pub(crate) fn length_of(phase: Phase, timeout: Option<time::Duration>) -> time::Duration {
+    match (phase, timeout) {
+        (Phase::Run, _) => timeout.unwrap_or(EVENT_TIME_MAX),
+        (Phase::Start, Some(timeout)) => timeout.max(START_TIMEOUT_MIN),
+        _ => timeout.unwrap_or_default().max(PREPARATION_TIME_MAX),
+    }
 }
 
 pub(super) struct TimeLimit {
@@ -38,13 +47,8 @@ pub(super) struct TimeLimit {
 impl TimeLimit {
     /// `timeout` is the value of `--program-timeout`.
     pub(super) fn start(phase: Phase, timeout: Option<time::Duration>, group: i32) -> Self {
-        let length = match (phase, timeout) {
-            (Phase::Run, _) => timeout.unwrap_or(EVENT_TIME_MAX),
-            (Phase::Start, Some(timeout)) => timeout.max(START_TIMEOUT_MIN),
-            _ => timeout.unwrap_or_default().max(PREPARATION_TIME_MAX),
-        };
         Self {
-            length,
+            length: length_of(phase, timeout),
             phase,
             group: timeout.is_none().then_some(group),
             stopwatch: Stopwatch::start(),

@@ -46,10 +46,17 @@ impl Session {
         file: OpenFile,
         offset: u64,
         bytes: &[u8],
+        is_further: bool,
     ) -> Result<Reply, CallError> {
         let (file, _) = self.current(file)?;
         let range = self.stored_range(file, offset, bytes.len())?;
-        Ok(self.change(FileEffect::WriteOpen(file, range.start, Bytes(bytes.into()))))
+        let change = FileEffect::WriteOpen(file, range.start, Bytes(bytes.into()));
+        if !is_further {
+            return Ok(self.change(change));
+        }
+        self.show(&change);
+        self.effects.push(HandleEffect::FurtherStore(change));
+        Ok(Reply::Done)
     }
 
     pub(super) fn set_length(&mut self, file: OpenFile, length: u64) -> Result<Reply, CallError> {

@@ -60,9 +60,8 @@ impl<'r> Driver<'r> {
 
     /// Returns why an error proves nothing, if a call that the tracer has refused may be its cause.
     pub(super) fn blame_refusal(&self, error: &str) -> Option<String> {
-        let summary = error.lines().next().unwrap_or_default();
-        let call = self.run.refused_call()?;
-        Some(format!("splitbrain does not model {call} and has refused it, and then {summary}"))
+        let refusal = self.run.suspect_refusal()?;
+        Some(format!("{}, and then {}", sanitize(&refusal.to_string()), quoted(error)))
     }
 
     /// Performs a step. `occasion` names it in messages.
@@ -81,7 +80,7 @@ impl<'r> Driver<'r> {
             Err(Interruption::Misbehaved(reason)) => self.abort(&reason),
             Err(Interruption::Ended(reason)) => Err(self.note_end(&reason, occasion, is_first)),
             Err(Interruption::Hung(reason)) => {
-                // Time stands still within a request, so a program that waits for space waits for ever.
+                // The disk does not recover within a request, so a program that waits for space waits for ever.
                 if ctx.has_disk_failed() {
                     self.run.warn(
                         "the program did not answer after a fault of its disk, and was restarted",
@@ -96,7 +95,7 @@ impl<'r> Driver<'r> {
     fn note_end(&mut self, reason: &str, occasion: &str, is_first: bool) -> String {
         let reason = sanitize_lines(reason);
         let (summary, details) = reason.split_at(reason.find('\n').unwrap_or(reason.len()));
-        if is_first && self.run.refused_call().is_none() {
+        if is_first && self.run.suspect_refusal().is_none() {
             self.abort(&format!("{summary} before its first `ok`{details}"));
         }
         self.has_ended = true;
@@ -124,6 +123,27 @@ impl<'r> Driver<'r> {
         }
     }
 
+    /// Sends a line, once the program's clock has caught up with the simulator's.
+    fn request(&mut self, line: &str, verb: &str, ctx: &mut Ctx<'_>) -> Result<String, String> {
+        if let Some(step) = self.run.catch_up(ctx) {
+            self.work_in_background(step, ctx)?;
+        }
+        self.exchange(Step::Request(line), verb, ctx)
+    }
+
+    /// Performs a step that the driver must not answer.
+    fn work_in_background(&mut self, step: Step<'_>, ctx: &mut Ctx<'_>) -> Result<(), String> {
+        let output = self.perform(step, "its background work", ctx)?;
+        if !output.trim().is_empty() {
+            self.abort(&format!(
+                "printed `{}` without a request\nanswer each request with one line, and write other \
+                 text to standard error",
+                quoted(&output)
+            ));
+        }
+        Ok(())
+    }
+
     fn abort(&self, reason: &str) -> ! {
         self.run.abort_command(format!("the program {reason}"));
         fail_seed(&format!("it {reason}"))
@@ -138,7 +158,8 @@ pub(super) fn quoted(text: &str) -> String {
 impl Store<Engine> for Driver<'_> {
     fn open(&mut self, ctx: &mut Ctx<'_>) -> Result<(), String> {
         let files = ctx.read_tree();
-        self.exchange(Step::Boot(&files), "open", ctx).map(drop)
+        let model = TracedRun::draw_model(ctx);
+        self.exchange(Step::Boot(&files, model), "open", ctx).map(drop)
     }
 
     fn get(&mut self, key: u32, ctx: &mut Ctx<'_>) -> Result<Found, String> {
@@ -146,7 +167,7 @@ impl Store<Engine> for Driver<'_> {
             return Ok(Found::Garbage);
         }
         let line = format!("get {}", values::key_text(key));
-        let found = match self.exchange(Step::Request(&line), "get", ctx)?.as_str() {
+        let found = match self.request(&line, "get", ctx)?.as_str() {
             "-" => Found::Value(ABSENT),
             text => Found::of_text(key, text, ctx.config().settings.value_bytes),
         };
@@ -163,11 +184,13 @@ impl Store<Engine> for Driver<'_> {
             };
             line += &format!(" {} {text}", values::key_text(key));
         }
-        self.exchange(Step::Request(&line), "set", ctx).map(drop)
+        self.request(&line, "set", ctx)?;
+        self.run.note_success();
+        Ok(())
     }
 
     fn close(&mut self, ctx: &mut Ctx<'_>) -> Result<(), String> {
-        self.exchange(Step::Request("close"), "close", ctx)?;
+        self.request("close", "close", ctx)?;
         self.perform(Step::Exit, "`close`", ctx)?;
         match self.end_process(false) {
             true => Ok(()),
@@ -176,15 +199,7 @@ impl Store<Engine> for Driver<'_> {
     }
 
     fn settle(&mut self, ctx: &mut Ctx<'_>) -> Result<(), String> {
-        let output = self.perform(Step::Settle, "its background work", ctx)?;
-        if !output.trim().is_empty() {
-            self.abort(&format!(
-                "printed `{}` without a request\nanswer each request with one line, and write other \
-                 text to standard error",
-                quoted(&output)
-            ));
-        }
-        Ok(())
+        self.work_in_background(Step::Settle, ctx)
     }
 
     fn is_running(&self) -> bool {

@@ -12,7 +12,7 @@ use super::{
     events::Evidence,
     scene::{Plot, Scene},
 };
-use crate::{base::order::Order as _, engine::observe::trace::Recording, report::prelude::*};
+use crate::{base::order::Order as _, report::prelude::*};
 
 /// Number of time windows for rates.
 const WINDOWS: u64 = 40;
@@ -59,8 +59,7 @@ pub(super) fn scene(evidence: &Evidence<'_>, plan: &Plan) -> Option<Scene> {
 fn queues(run: &Run, plan: &Plan, end: Time) -> Option<Plot> {
     let catalog = &run.catalog;
     let events_max = run.repeatable_events()?;
-    let mut world = plan.configured.simulation(plan.setup.clone());
-    world.reset(run.seed, Recording::HashOnly);
+    let mut world = plan.start_rerun(run);
     let mut plot = Plot::new("queue length (requests)");
     let mut due = Time::ZERO;
     while due <= end && world.counters().events < events_max && world.step() {

@@ -1,0 +1,20 @@
+//! What the handlers of most calls use.
+
+pub(super) use super::{Call, DONE, Failure, Reply, Served, for_program, value};
+pub(super) use crate::{
+    cli::tracer::{
+        channels::Object,
+        descriptors::Kind,
+        memory::{Buffers, Fraction, structure, time_bytes, u32_at},
+        vdso::SCRATCH,
+    },
+    kernel::{Id, scheduler::Wait},
+};
+pub(super) use nix::{
+    errno::Errno,
+    libc::{self, c_int},
+};
+pub(super) use std::time::Duration;
+
+/// The descriptor of the current folder, as an argument.
+pub(super) const HERE: u64 = libc::AT_FDCWD as u64;

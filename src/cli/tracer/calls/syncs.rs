@@ -1,0 +1,76 @@
+//! The calls that make changes durable. Only the simulated disk performs them.
+//!
+//! ```text
+//!   fsync · fdatasync   a file or a directory      msync(MS_SYNC)   its own pages
+//!   sync · syncfs       everything                 sync_file_range  nothing
+//! ```
+//!
+//! A sync takes effect at one instant. A stall before or after it lets other threads overtake.
+
+use super::prelude::*;
+use crate::{
+    cli::tracer::{Halt, memory::PAGE_BYTES},
+    engine::api::tracer::FileCall,
+};
+use std::{ops::Range, path::Path};
+
+impl Call<'_, '_> {
+    pub(super) fn sync(&mut self, descriptor: u64) -> Served {
+        let target = self.target(descriptor)?;
+        if !target.is_absolute() {
+            return Err(Errno::EINVAL.into());
+        }
+        self.files.folder.trace_maps(self.disk)?;
+        if let Some((path, _)) = self.files.folder.traced_file(&target) {
+            self.record(FileCall::Sync(path))?;
+        } else if let Some(path) = self.files.folder.traced_directory(&target) {
+            self.record(FileCall::SyncDirectory(path))?;
+        } else {
+            self.check_unrelated(&target)?;
+        }
+        DONE
+    }
+
+    pub(super) fn sync_map(&mut self, addresses: Range<u64>, flags: c_int) -> Served {
+        // Linux rejects an address within a page.
+        if flags & libc::MS_SYNC == 0 || !addresses.start.is_multiple_of(PAGE_BYTES) {
+            return Ok(Reply::Pass);
+        }
+        self.files.folder.trace_maps(self.disk)?;
+        for map in self.memory.maps()?.iter().filter(|map| map.is_shared()) {
+            let start = addresses.start.max(map.addresses.start);
+            let end = addresses.end.min(map.addresses.end);
+            if end <= start {
+                continue;
+            }
+            match self.files.folder.traced_file(&map.name) {
+                Some((path, _)) => {
+                    let offset = map.offset + (start - map.addresses.start);
+                    self.record(FileCall::SyncRange { path, offset, length: end - start })?;
+                }
+                None => self.check_unrelated(&map.name)?,
+            }
+        }
+        DONE
+    }
+
+    pub(super) fn sync_all(&mut self) -> Served {
+        self.files.folder.trace_maps(self.disk)?;
+        match self.record(FileCall::SyncAll) {
+            // Only `syncfs` reports an error.
+            Err(Failure::Error(_)) if self.number == libc::SYS_sync => DONE,
+            other => other.and(DONE),
+        }
+    }
+
+    /// Fails if a sync shows that the program keeps data where no crash reaches it. The directories
+    /// above the folder, its removed and volatile files, and devices hold none.
+    fn check_unrelated(&self, target: &Path) -> Result<(), Halt> {
+        let root = self.files.folder.root();
+        let holds_data = target.is_file() || target.is_dir();
+        if target.starts_with(root) || root.starts_with(target) || !holds_data {
+            return Ok(());
+        }
+        Err(self.files.escaped("has synced", target))
+    }
+}

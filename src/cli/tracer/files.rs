@@ -1,0 +1,162 @@
+//! The files of one run, which outlive its boots: the node's folder, and all that is around it.
+//!
+//! ```text
+//!   the run's scratch folder ──▶ the private root ──▶ the node's folder, which crashes reach
+//!                            └─▶ the files that the tracer supplies
+//! ```
+//!
+//! No crash reaches a file outside the node's folder. Writing one is reported, and a run whose recovery
+//! reads one proves nothing.
+
+use super::{
+    Halt,
+    folder::Folder,
+    inodes::{FileKey, Inodes},
+    paths::Paths,
+};
+use crate::{
+    base::table::{Set, Table},
+    cli::support::temporary_folder::Subfolder,
+    engine::{api::tracer::KernelModel, storage::disk::FileTree},
+};
+use std::{
+    fs::{self, Permissions},
+    io,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+/// What the simulated disk does not store of a file.
+#[derive(Clone)]
+struct Attributes {
+    permissions: Permissions,
+    modified: Duration,
+}
+
+pub(super) struct Files {
+    /// It contains all else, and is removed with this.
+    scratch: Subfolder,
+    pub(super) paths: Paths,
+    pub(super) folder: Folder,
+    pub(super) inodes: Inodes,
+    /// By name in the folder, as the latest boot with that name has left them.
+    attributes: Table<String, Attributes>,
+    /// The files outside the folder that were written, as the program sees them.
+    pub(super) written_outside: Set<PathBuf>,
+    /// Those that this boot has written after its first answer, and those that an earlier one has.
+    filled: Set<FileKey>,
+    inherited: Set<FileKey>,
+}
+
+impl Files {
+    pub(super) fn create(
+        scratch: Subfolder,
+        volatile: Vec<String>,
+        model: KernelModel,
+    ) -> io::Result<Self> {
+        let paths = Paths::create(&scratch.data(), model)?;
+        let folder = Folder::new(paths.private(&paths.data()), volatile, model);
+        Ok(Self {
+            scratch,
+            paths,
+            folder,
+            inodes: Inodes::default(),
+            attributes: Table::new(),
+            written_outside: Set::new(),
+            filled: Set::new(),
+            inherited: Set::new(),
+        })
+    }
+
+    /// Returns a path that the program cannot name, for a file of the tracer.
+    pub(super) fn hidden_path(&self, name: &str) -> PathBuf {
+        self.scratch.0.join(name)
+    }
+
+    /// Returns a program's output as text, with the variable in place of the folder's path.
+    pub(super) fn anonymize(&self, output: &[u8]) -> String {
+        let data = self.paths.data();
+        String::from_utf8_lossy(output).replace(&*data.to_string_lossy(), "$SPLITBRAIN_DATA")
+    }
+
+    /// Gives the folder the files of a crash image. `time` is the time of day of that crash.
+    pub(super) fn restore(&mut self, tree: &FileTree, time: Duration) -> io::Result<()> {
+        for key in &std::mem::take(&mut self.filled) {
+            self.inherited.insert(*key);
+        }
+        self.folder.restore(tree)?;
+        // A directory comes after its contents, since it may deny access to them.
+        for name in tree.0.keys().map(String::as_str).rev().chain([""]) {
+            let path = self.folder.root().join(name);
+            let attributes = self.attributes.get(name).cloned();
+            let modified = attributes.as_ref().map_or(time, |attributes| attributes.modified);
+            self.note_creation(FileKey::of(&path.metadata()?), modified);
+            match attributes {
+                Some(it) => fs::set_permissions(&path, it.permissions)?,
+                None if name.is_empty() => {
+                    fs::set_permissions(&path, Permissions::from_mode(0o700))?;
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the attributes of the folder's files for the next boot, and gives the tracer access to all.
+    pub(super) fn save_attributes(&mut self) -> io::Result<()> {
+        for name in [""].into_iter().chain(self.folder.names()) {
+            let path = self.folder.root().join(name);
+            let Ok(metadata) = path.symlink_metadata() else { continue };
+            let permissions = metadata.permissions();
+            let needed = if metadata.is_dir() { 0o700 } else { 0o400 };
+            if permissions.mode() & needed != needed {
+                fs::set_permissions(&path, Permissions::from_mode(permissions.mode() | needed))?;
+            }
+            let modified = self.inodes.modified(&metadata);
+            self.attributes.insert(name.to_owned(), Attributes { permissions, modified });
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_creation(&mut self, key: FileKey, time: Duration) {
+        self.inodes.note_creation(key, time);
+        self.inherited.remove(&key);
+        self.filled.remove(&key);
+    }
+
+    /// Notes that a file has lost all its content.
+    pub(super) fn note_truncation(&mut self, key: FileKey, time: Duration) {
+        self.inodes.note_change(key, time);
+        self.inherited.remove(&key);
+    }
+
+    /// Notes a write to the file at a real path, if that is outside the folder and has a name.
+    pub(super) fn note_write(&mut self, key: FileKey, path: &Path, has_answered: bool) {
+        let is_unnamed = || path.symlink_metadata().is_err();
+        if path.starts_with(self.folder.root()) || path.starts_with("/proc") || is_unnamed() {
+            return;
+        }
+        self.written_outside.insert(self.paths.seen(path));
+        if has_answered {
+            self.filled.insert(key);
+        }
+    }
+
+    pub(super) fn has_inherited_files(&self) -> bool {
+        !self.inherited.is_empty()
+    }
+
+    pub(super) fn is_inherited(&self, key: FileKey) -> bool {
+        self.inherited.contains(&key)
+    }
+
+    /// Explains that the program keeps data at a real path. `action` completes "the program …".
+    pub(super) fn escaped(&self, action: &str, path: &Path) -> Halt {
+        Halt::Unmodelled(format!(
+            "the program {action} {}, which no simulated crash reaches: keep all of the engine's \
+             files in the folder that `SPLITBRAIN_DATA` names",
+            self.paths.seen(path).display()
+        ))
+    }
+}

@@ -1,0 +1,254 @@
+//! The real folder in which a traced program works, and what its traced calls say that it holds.
+//!
+//! ```text
+//!   boot   the crash image ──▶ the folder, and a copy in memory
+//!   call   ──▶ the folder by the program itself, and the copy by us
+//!   kill   the folder ≠ the copy ──▶ the program has used a call that is not traced
+//! ```
+//!
+//! The simulated disk cannot serve as that copy, because a crash cuts it before the comparison.
+
+use super::{Disk, Halt};
+use crate::{
+    base::table::{Set, Table},
+    cli::support::{file_tree, temporary_folder::remove_tree},
+    engine::{
+        api::tracer::{CallResult, FileCall, KernelModel},
+        storage::{
+            disk::{Content, FileTree},
+            file_system::PAGE_BYTES,
+            session::{CallError, FILE_BYTES_MAX},
+        },
+    },
+};
+use rustix::{fs::SeekFrom, io::Errno};
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+};
+
+/// The most that is read from a file at once.
+const CHUNK_BYTES: u64 = 1 << 20;
+
+pub(super) struct Folder {
+    /// Without links, as `/proc` shows paths.
+    root: PathBuf,
+    /// The endings of the names that are not traced.
+    volatile: Vec<String>,
+    model: KernelModel,
+    traced: FileTree,
+    /// The files that have had a writable map in this boot.
+    mapped: Set<String>,
+}
+
+/// Explains a call that the real folder allows, and the simulated disk does not.
+pub(super) fn unmodelled(error: CallError) -> Halt {
+    Halt::Unmodelled(format!("the simulated disk cannot repeat a call of the program: {error}"))
+}
+
+impl Folder {
+    pub(super) fn new(root: PathBuf, volatile: Vec<String>, model: KernelModel) -> Self {
+        Self { root, volatile, model, traced: FileTree::default(), mapped: Set::new() }
+    }
+
+    pub(super) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// Lists the traced files and directories. A directory comes before its contents.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.traced.0.keys().map(String::as_str)
+    }
+
+    /// Replaces the folder's contents.
+    pub(super) fn restore(&mut self, files: &FileTree) -> io::Result<()> {
+        remove_tree(&self.root)?;
+        file_tree::write(files, &self.root)?;
+        self.traced = files.clone();
+        self.mapped.clear();
+        Ok(())
+    }
+
+    /// Returns the name of a path within the folder, unless it is volatile.
+    pub(super) fn name_of(&self, path: &Path) -> Option<String> {
+        let name = path.strip_prefix(&self.root).ok()?.to_string_lossy();
+        let is_volatile = self.volatile.iter().any(|ending| name.ends_with(ending));
+        (!name.is_empty() && !is_volatile).then(|| name.into_owned())
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.traced.0.contains_key(name)
+    }
+
+    /// Returns the name and the length of a file that a boot or a traced call has created. `/proc`
+    /// shows a removed file under another name, so its later writes are not traced.
+    pub(super) fn traced_file(&self, path: &Path) -> Option<(String, u64)> {
+        let name = self.name_of(path)?;
+        let length = self.traced.0.get(&name)?.as_ref()?.len();
+        Some((name, length.into()))
+    }
+
+    pub(super) fn traced_directory(&self, path: &Path) -> Option<String> {
+        if path == self.root {
+            return Some(".".to_owned());
+        }
+        self.name_of(path).filter(|name| self.traced.0.get(name).is_some_and(Option::is_none))
+    }
+
+    pub(super) fn add_map(&mut self, name: String) {
+        self.mapped.insert(name);
+    }
+
+    /// Repeats a call on the simulated disk, and notes as much of it as that has accepted.
+    pub(super) fn record(&mut self, call: FileCall, disk: &mut Disk<'_>) -> CallResult {
+        let short_count = disk(call.clone())?;
+        match call {
+            FileCall::Create(name) => _ = self.traced.0.insert(name, Some(Content::default())),
+            FileCall::MakeDirectory(name) => _ = self.traced.0.insert(name, None),
+            FileCall::Remove(name) => {
+                self.traced.0.remove(&name);
+                self.mapped.remove(&name);
+            }
+            FileCall::Rename { from, to } => self.rename(&from, &to),
+            FileCall::Write { path, offset, bytes }
+            | FileCall::Store { path, offset, bytes, .. } => {
+                self.content(&path)
+                    .write(offset as u32, &bytes[..short_count.unwrap_or(bytes.len())]);
+            }
+            FileCall::SetLength { path, length } => self.content(&path).set_len(length as u32),
+            FileCall::Reserve { .. }
+            | FileCall::Sync(_)
+            | FileCall::SyncRange { .. }
+            | FileCall::SyncDirectory(_)
+            | FileCall::SyncAll => {}
+        }
+        Ok(short_count)
+    }
+
+    fn content(&mut self, name: &str) -> &mut Content {
+        self.traced.0.get_mut(name).and_then(Option::as_mut).expect("only a traced file is written")
+    }
+
+    fn rename(&mut self, from: &str, to: &str) {
+        let prefix = format!("{from}/");
+        let moves = |name: &&String| *name == from || name.starts_with(&prefix);
+        for old in self.traced.0.keys().filter(moves).cloned().collect::<Vec<_>>() {
+            let new = format!("{to}{}", &old[from.len()..]);
+            match self.mapped.remove(&old) {
+                true => self.mapped.insert(new.clone()),
+                false => self.mapped.remove(&new),
+            };
+            let content = self.traced.0.remove(&old).expect("the name was just listed");
+            self.traced.0.insert(new, content);
+        }
+    }
+
+    /// Records the pages of mapped files that have changed since the last call.
+    pub(super) fn trace_maps(&mut self, disk: &mut Disk<'_>) -> Result<(), Halt> {
+        let mut is_further = false;
+        for name in self.mapped.iter().cloned().collect::<Vec<_>>() {
+            let real = read_content(&self.root.join(&name))?;
+            for (offset, bytes) in changed_pages(self.content(&name), &real) {
+                let store = FileCall::Store {
+                    path: name.clone(),
+                    offset: offset.into(),
+                    bytes,
+                    is_further,
+                };
+                self.record(store, disk).map_err(unmodelled)?;
+                is_further = self.model != KernelModel::Version6;
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps stores in order with a change that follows them. Version 6 does not.
+    pub(super) fn trace_maps_before_change(&mut self, disk: &mut Disk<'_>) -> Result<(), Halt> {
+        if self.model == KernelModel::Version6 { Ok(()) } else { self.trace_maps(disk) }
+    }
+
+    /// Describes a difference between the folder and the traced calls. No thread may be running.
+    pub(super) fn find_untraced_change(&self) -> io::Result<Option<String>> {
+        let mut real = Table::new();
+        self.list(&self.root, &mut real)?;
+        if let Some(name) = self.traced.0.keys().find(|name| !real.contains_key(*name)) {
+            return Ok(Some(format!("{name} is missing")));
+        }
+        for (name, kind) in &real {
+            let difference = match self.traced.0.get(name) {
+                Some(None) if kind.is_dir() => None,
+                Some(Some(traced)) if kind.is_file() => self.compare_file(name, traced)?,
+                _ => Some(format!("no traced call has created {name}")),
+            };
+            if difference.is_some() {
+                return Ok(difference);
+            }
+        }
+        Ok(None)
+    }
+
+    fn compare_file(&self, name: &str, traced: &Content) -> io::Result<Option<String>> {
+        let real = read_content(&self.root.join(name))?;
+        if real.len() != traced.len() {
+            return Ok(Some(format!(
+                "{name} has {} bytes instead of {}",
+                real.len(),
+                traced.len()
+            )));
+        }
+        // A store to a map after the last answer is lost with the process, and is no untraced call.
+        let offset = real.find_difference(traced).filter(|_| !self.mapped.contains(name));
+        Ok(offset.map(|offset| format!("{name} differs at offset {offset}")))
+    }
+
+    /// Lists what a crash would keep of a directory, so no sockets and no pipes.
+    fn list(&self, directory: &Path, found: &mut Table<String, fs::FileType>) -> io::Result<()> {
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            let path = entry.path();
+            let kind = entry.file_type()?;
+            if kind.is_dir() {
+                self.list(&path, found)?;
+            }
+            let is_stored = kind.is_dir() || kind.is_file() || kind.is_symlink();
+            found.extend(self.name_of(&path).filter(|_| is_stored).map(|name| (name, kind)));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the pages in which a real file differs from its traced content, each with its offset.
+fn changed_pages(traced: &Content, real: &Content) -> Vec<(u32, Vec<u8>)> {
+    let mut pages = Vec::new();
+    for (start, bytes) in real.data_in(0..traced.len()) {
+        let old = traced.read(start..start + bytes.len() as u32);
+        let both = bytes.chunks(PAGE_BYTES as usize).zip(old.chunks(PAGE_BYTES as usize));
+        let offsets = (start..).step_by(PAGE_BYTES as usize);
+        let changed = offsets.zip(both).filter(|(_, (new, old))| new != old);
+        pages.extend(changed.map(|(offset, (new, _))| (offset, new.to_vec())));
+    }
+    pages
+}
+
+/// Reads a real file without its holes.
+fn read_content(path: &Path) -> io::Result<Content> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len().min(FILE_BYTES_MAX);
+    let mut content = Content::default();
+    let mut position = 0;
+    while position < length {
+        let start = match rustix::fs::seek(&file, SeekFrom::Data(position)) {
+            Err(Errno::NXIO) => break,
+            found => found?.min(length),
+        };
+        position =
+            rustix::fs::seek(&file, SeekFrom::Hole(start))?.min(start + CHUNK_BYTES).min(length);
+        let mut bytes = vec![0; (position - start) as usize];
+        file.read_exact_at(&mut bytes, start)?;
+        content.write(start as u32, &bytes);
+    }
+    content.set_len(length as u32);
+    Ok(content)
+}

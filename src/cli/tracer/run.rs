@@ -1,0 +1,269 @@
+//! The tracer of one run: its boots, one after another, in the same files.
+//!
+//! ```text
+//!   Boot ──▶ Request · Pass · Settle … ──▶ Exit or a crash ──▶ Kill ──▶ the folder is compared ──▶ Boot
+//! ```
+
+use super::{
+    Disk, Halt, Tracing,
+    alarm::{Alarm, Ringing},
+    files::Files,
+    launch::Invocation,
+    machine::{Goal, Machine, Surroundings},
+    refusals::Refusals,
+    shim,
+};
+use crate::{
+    base::time,
+    cli::support::{
+        program::{
+            HostFailure,
+            time_limit::{Phase, length_of},
+        },
+        temporary_folder::TemporaryFolder,
+    },
+    engine::{
+        api::{
+            remarks::Remarks,
+            tracer::{Interruption, KernelModel, Observations, Step, Tracer},
+        },
+        sim::cancel::{RunCancelled, unwind_if_cancelled},
+        storage::disk::FileTree,
+    },
+    kernel::{Kernel, clock::EPOCH},
+};
+use nix::{libc, sys::signal::Signal};
+use std::{io, sync::Arc, time::Duration};
+
+pub(super) struct RunTracer {
+    /// Its processes end before the files are removed.
+    machine: Option<Machine>,
+    /// Created at the first boot.
+    workplace: Option<(Files, Alarm)>,
+    tracing: Arc<Tracing>,
+    volatile: Vec<String>,
+    refusals: Refusals,
+    remarks: Remarks,
+    boots: u32,
+    /// The time of day at which the last boot has ended.
+    previous_time: Duration,
+}
+
+fn real_duration(duration: time::Duration) -> Duration {
+    Duration::from_nanos(duration.as_nanos())
+}
+
+impl Tracer for RunTracer {
+    fn perform(&mut self, step: Step<'_>, disk: &mut Disk<'_>) -> Result<String, Interruption> {
+        unwind_if_cancelled();
+        // Only the first boot may include compiling, or the creation of a database.
+        let phase = if self.boots == 0 { Phase::Start } else { Phase::Run };
+        let limit = length_of(phase, self.tracing.timeout);
+        let result = match step {
+            Step::Kill => self.kill(),
+            Step::Boot(files, model) => self
+                .boot(files, model, limit)
+                .and_then(|()| self.run("", Goal::Answer, limit, disk)),
+            Step::Request(line) => self.run(&format!("{line}\n"), Goal::Answer, limit, disk),
+            Step::Pass(time) => {
+                let end = self.machine().now() + real_duration(time);
+                self.run("", Goal::Uptime(end), limit, disk)
+            }
+            Step::Settle => self.run("", Goal::Quiet, limit, disk),
+            Step::Exit => self.run("", Goal::Exit, limit, disk),
+        };
+        match (result, &mut self.machine, &self.workplace) {
+            (Ok(()), Some(machine), Some((files, _))) => {
+                Ok(files.anonymize(&machine.output.take()))
+            }
+            (Ok(()), ..) => Ok(String::new()),
+            (Err(halt), ..) => Err(self.interruption(halt, limit)),
+        }
+    }
+
+    fn observe(&mut self) -> Observations {
+        Observations {
+            system_calls: self
+                .machine
+                .as_mut()
+                .map(|it| std::mem::take(&mut it.log))
+                .unwrap_or_default(),
+            refusals: self.refusals.of_boot().iter().map(|(refusal, _)| refusal.clone()).collect(),
+        }
+    }
+
+    fn finish(&mut self) -> Remarks {
+        self.shut_down();
+        std::mem::take(&mut self.remarks)
+    }
+}
+
+impl RunTracer {
+    pub(super) fn new(tracing: Arc<Tracing>, volatile: Vec<String>) -> Self {
+        let refusals = Refusals::default();
+        Self {
+            machine: None,
+            workplace: None,
+            tracing,
+            volatile,
+            refusals,
+            remarks: Remarks::default(),
+            boots: 0,
+            previous_time: EPOCH,
+        }
+    }
+
+    fn machine(&mut self) -> &mut Machine {
+        self.machine.as_mut().expect("the first step is a boot")
+    }
+
+    fn boot(
+        &mut self,
+        files: &FileTree,
+        model: KernelModel,
+        limit: time::Duration,
+    ) -> Result<(), Halt> {
+        let tracing = Arc::clone(&self.tracing);
+        let invocation = tracing.invocation.get_or_init(|| {
+            let words = &tracing.command.words;
+            let trial =
+                shim::names_shim(words).then(|| Self::new(Arc::clone(&tracing), Vec::new()));
+            trial
+                .and_then(|trial| trial.find_target(limit))
+                .unwrap_or_else(|| Invocation::of(words))
+        });
+        self.start(invocation, files, model)
+    }
+
+    fn start(
+        &mut self,
+        invocation: &Invocation,
+        tree: &FileTree,
+        model: KernelModel,
+    ) -> Result<(), Halt> {
+        assert!(self.machine.is_none(), "the previous boot has been killed");
+        if self.workplace.is_none() {
+            let scratch = self.tracing.scratch.get_or_init(|| TemporaryFolder::create(None));
+            let scratch = scratch.as_ref().map_err(|error| io::Error::other(error.to_string()))?;
+            let files = Files::create(scratch.add_subfolder()?, self.volatile.clone(), model)?;
+            self.workplace = Some((files, Alarm::start()?));
+        }
+        let (files, _) = self.workplace.as_mut().expect("it was just created");
+        files.restore(tree, self.previous_time)?;
+
+        self.boots += 1;
+        self.refusals.begin_boot();
+        let kernel = Kernel::new(model, self.boots, self.previous_time);
+        self.machine = Some(Machine::boot(invocation, &files.paths.data(), kernel, model)?);
+        Ok(())
+    }
+
+    /// Runs the command's shim until it executes the program that it stands for, if it does.
+    fn find_target(mut self, limit: time::Duration) -> Option<Invocation> {
+        let words = self.tracing.command.words.clone();
+        self.start(&Invocation::of(&words), &FileTree::default(), KernelModel::Seeded(0)).ok()?;
+        let mut target = None;
+        while target.is_none()
+            && self.run("", Goal::Exec, limit, &mut |_| Ok(None)).is_ok()
+            && !self.machine().output.has_line()
+        {
+            let root = self.machine().root;
+            let process = self.machine().process(root);
+            target = shim::target(&words, &process.program.path, process.pid);
+        }
+        target
+    }
+
+    fn run(
+        &mut self,
+        input: &str,
+        goal: Goal,
+        limit: time::Duration,
+        disk: &mut Disk<'_>,
+    ) -> Result<(), Halt> {
+        let (files, alarm) = self.workplace.as_mut().expect("the first step is a boot");
+        let machine = self.machine.as_mut().expect("the first step is a boot");
+        let limit = real_duration(limit);
+        alarm.set(machine.group.leader(), limit);
+        let mut surroundings =
+            Surroundings { files, refusals: &mut self.refusals, alarm, disk, limit };
+        let result = machine.run(input.as_bytes(), goal, &mut surroundings);
+        match (result, alarm.clear()) {
+            (Ok(()), _) => {}
+            (Err(Halt::Ended(0)), _) if goal == Goal::Exit => {}
+            // The alarm may have had to kill the program.
+            (Err(_), Some(Ringing::TimedOut)) => return Err(Halt::TimedOut),
+            (Err(_), Some(Ringing::Interrupted)) => return Err(Halt::Interrupted),
+            (Err(halt), None) => return Err(halt),
+        }
+        files.folder.trace_maps(disk)
+    }
+
+    /// Ends the boot, and keeps what its verdict must mention.
+    fn shut_down(&mut self) -> Option<&mut Files> {
+        let machine = self.machine.take()?;
+        let (files, _) = self.workplace.as_mut().expect("a boot has its files");
+        self.previous_time = machine.kernel.clock.time_of_day();
+        self.remarks.add(&Remarks {
+            refusals: self.refusals.of_boot().iter().cloned().collect(),
+            written_outside: files
+                .written_outside
+                .iter()
+                .map(|it| it.display().to_string())
+                .collect(),
+            has_preempted: machine.has_preempted,
+        });
+        Some(files)
+    }
+
+    fn kill(&mut self) -> Result<(), Halt> {
+        let Some(files) = self.shut_down() else { return Ok(()) };
+        files.save_attributes()?;
+        match files.folder.find_untraced_change()? {
+            None => Ok(()),
+            Some(change) => Err(Halt::Unmodelled(format!(
+                "the program has changed its folder by a call that splitbrain does not model: {change}"
+            ))),
+        }
+    }
+
+    /// Kills the processes of a step that has failed, and words the reason.
+    fn interruption(&mut self, halt: Halt, limit: time::Duration) -> Interruption {
+        let mut errors = String::new();
+        if let (Some(machine), Some((files, _))) = (&mut self.machine, &self.workplace) {
+            machine.group.kill();
+            match files.anonymize(machine.output.errors()).trim_end() {
+                "" => {}
+                text => errors = format!("\nits last error output:\n{text}"),
+            }
+        }
+        let failure = match halt {
+            Halt::Interrupted => std::panic::resume_unwind(Box::new(RunCancelled)),
+            Halt::TimedOut => {
+                return Interruption::Hung(format!(
+                    "did not answer within {limit}\nlook for an endless loop, a deadlock or output \
+                     that is not flushed; `--program-timeout` raises the limit{errors}"
+                ));
+            }
+            Halt::Ended(status) => {
+                return Interruption::Ended(format!("{}{errors}", ending(status)));
+            }
+            Halt::Misbehaved(reason) => return Interruption::Misbehaved(reason),
+            Halt::Unmodelled(reason) => return Interruption::Unmodelled(reason),
+            Halt::Vanished => "its first process has ended before its start".to_owned(),
+            Halt::Failed(error) => error.to_string(),
+        };
+        _ = self.tracing.host_failure.set(HostFailure::Start);
+        Interruption::Misbehaved(format!("cannot be traced: {failure}"))
+    }
+}
+
+/// Completes "the program …" for a status as `wait` encodes it.
+fn ending(status: libc::c_int) -> String {
+    if libc::WIFEXITED(status) {
+        return format!("exited with code {}", libc::WEXITSTATUS(status));
+    }
+    let number = libc::WTERMSIG(status);
+    Signal::try_from(number)
+        .map_or_else(|_| format!("died of signal {number}"), |name| format!("died of {name}"))
+}

@@ -1,0 +1,72 @@
+//! What a traced program has done that its verdict does not cover.
+//!
+//! ```text
+//!   each boot ──▶ refusals · files outside the folder · preemptions ──▶ the warnings of a run or a sweep
+//! ```
+
+use super::tracer::Refusal;
+use crate::base::{
+    table::{Set, Table},
+    text::{plural::plural, sanitize::sanitize},
+};
+
+/// A warning names this many files, and counts the others.
+const NAMED_FILES_MAX: usize = 8;
+/// Only the first files in the order of their paths are kept.
+const KEPT_FILES_MAX: usize = 1000;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Remarks {
+    /// Each with its highest count in one boot, which reruns do not change.
+    pub(crate) refusals: Table<Refusal, u64>,
+    pub(crate) written_outside: Set<String>,
+    /// Whether a thread was stopped in a computation, so that its run may not repeat.
+    pub(crate) has_preempted: bool,
+}
+
+impl Remarks {
+    pub(crate) fn add(&mut self, other: &Self) {
+        for (refusal, count) in &other.refusals {
+            let highest = self.refusals.entry_or_default(refusal.clone());
+            *highest = (*highest).max(*count);
+        }
+        for path in &other.written_outside {
+            self.written_outside.insert(path.clone());
+        }
+        if let Some(first_dropped) = self.written_outside.iter().nth(KEPT_FILES_MAX).cloned() {
+            self.written_outside.retain(|path| *path < first_dropped);
+        }
+        self.has_preempted |= other.has_preempted;
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (refusal, highest) in &self.refusals {
+            warnings.push(format!(
+                "{refusal} (at most {} in a boot), so only the program's fallback was tested",
+                plural(*highest, "time")
+            ));
+        }
+        if !self.written_outside.is_empty() {
+            let mut names: Vec<_> =
+                self.written_outside.iter().take(NAMED_FILES_MAX).cloned().collect();
+            match self.written_outside.len() {
+                ..=NAMED_FILES_MAX => {}
+                KEPT_FILES_MAX => names.push("and many more".to_owned()),
+                all => names.push(format!("and {} more", all - NAMED_FILES_MAX)),
+            }
+            warnings.push(format!(
+                "the program has written outside its folder, where no crash is simulated: {}",
+                names.join(", ")
+            ));
+        }
+        if self.has_preempted {
+            warnings.push(
+                "a thread made no system call within the program's timeout, and was interrupted so that \
+                 others could run; its seed may not repeat"
+                    .to_owned(),
+            );
+        }
+        warnings.iter().map(|warning| sanitize(warning)).collect()
+    }
+}

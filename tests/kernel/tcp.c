@@ -1,0 +1,209 @@
+// Connections on loopback: partial reads and writes, half-closed and reset connections, SIGPIPE, and epoll.
+#include "observe.h"
+#include <netinet/tcp.h>
+#include <sys/uio.h>
+
+enum { LARGE = 12 << 20 };
+static char buffer[1 << 16], large[LARGE];
+static struct sockaddr_in address;
+static int listener, client, server;
+
+static int bound_socket(void) {
+    int descriptor = socket(AF_INET, SOCK_STREAM, 0);
+    address = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    bind(descriptor, (void *)&address, sizeof address);
+    getsockname(descriptor, (void *)&address, &(socklen_t){sizeof address});
+    return descriptor;
+}
+
+static int dial(int descriptor) { return connect(descriptor, (void *)&address, sizeof address); }
+
+static void open_connection(void) {
+    listener = bound_socket();
+    listen(listener, 8);
+    client = socket(AF_INET, SOCK_STREAM, 0);
+    dial(client);
+    server = accept(listener, NULL, NULL);
+}
+
+static int pending_error(int descriptor) {
+    int error;
+    getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error});
+    return error;
+}
+
+static void partial_reads(void) {
+    int count;
+    open_connection();
+    SHOW(events(server, 0));
+    SHOW(recv(server, buffer, 4, MSG_DONTWAIT));
+    SHOW(write(client, "abcdefghij", 10));
+    SHOW(events(server, POLLIN));
+    SHOW((ioctl(server, FIONREAD, &count), count));
+    SHOW(recv(server, buffer, 4, MSG_PEEK));
+    SHOW(readv(server, (struct iovec[]){{buffer, 2}, {buffer + 2, 1}}, 2));
+    SHOW(read(server, buffer + 3, 100));
+    SHOW(memcmp(buffer, "abcdefghij", 10) == 0);
+    SHOW(events(server, 0));
+    SHOW(pread(server, buffer, 1, 0));
+    setsockopt(server, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){0, 20000}, sizeof(struct timeval));
+    SHOW(read(server, buffer, 1));
+}
+
+static void *read_all(void *descriptor) {
+    static char received[LARGE];
+    long count = recv((long)descriptor, received, LARGE, MSG_WAITALL);
+    return (void *)(memcmp(received, large, LARGE) == 0 ? count : -1);
+}
+
+static void backpressure(void) {
+    void *received;
+    for (int index = 0; index < LARGE; index++) large[index] = index % 251;
+    open_connection();
+    pthread_t reader = start(read_all, server);
+    SHOW(write(client, large, LARGE));
+    pthread_join(reader, &received);
+    SHOW(received);
+
+    long written = 0, count;
+    while ((count = send(client, large, LARGE, MSG_DONTWAIT)) > 0) written += count;
+    SHOW(count);
+    SHOW(0 < written && written < LARGE);
+    while (written > 0) written -= read(server, buffer, sizeof buffer);
+    SHOW(events(client, POLLOUT));
+}
+
+static void half_close(void) {
+    open_connection();
+    write(client, "last", 4);
+    SHOW(shutdown(client, SHUT_WR));
+    SHOW(events(server, POLLRDHUP));
+    SHOW(read(server, buffer, 100));
+    SHOW(read(server, buffer, 100));
+    SHOW(send(client, "x", 1, MSG_NOSIGNAL));
+    SHOW(write(server, "reply", 5));
+    SHOW(read(client, buffer, 100));
+    close(server);
+    SHOW(events(client, POLLRDHUP));
+    SHOW(read(client, buffer, 100));
+}
+
+static void write_after_close(void) {
+    open_connection();
+    catch(SIGPIPE, 0);
+    close(server);
+    SHOW(events(client, POLLRDHUP));
+    SHOW(write(client, "x", 1));
+    SHOW(events(client, POLLHUP));
+    SHOW(write(client, "x", 1));
+    SHOW(signals);
+    SHOW(send(client, "x", 1, MSG_NOSIGNAL));
+    SHOW(signals);
+    SHOW(read(client, buffer, 1));
+}
+
+static void close_with_unread_bytes(void) {
+    open_connection();
+    write(client, "unread", 6);
+    events(server, POLLIN);
+    close(server);
+    SHOW(events(client, POLLHUP));
+    SHOW(read(client, buffer, 1));
+    SHOW(events(client, 0));
+    SHOW(read(client, buffer, 1));
+    SHOW(getpeername(client, (void *)buffer, &(socklen_t){100}));
+    SHOW(shutdown(client, SHUT_RDWR));
+}
+
+static void linger_of_zero(void) {
+    open_connection();
+    setsockopt(server, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
+    close(server);
+    events(client, POLLHUP);
+    SHOW(send(client, "x", 1, MSG_NOSIGNAL));
+    SHOW(send(client, "x", 1, MSG_NOSIGNAL));
+}
+
+static void copies_keep_a_connection_open(void) {
+    open_connection();
+    int copy = dup(server);
+    close(server);
+    pid_t child = fork();
+    if (child == 0) _exit(read(copy, buffer, 1) != 1 || write(copy, "child", 5) != 5);
+    close(copy);
+    write(client, "x", 1);
+    SHOW(recv(client, buffer, 100, MSG_WAITALL));
+    SHOW(status_of(child));
+    SHOW(read(client, buffer, 100));
+}
+
+static void refusals(void) {
+    listener = bound_socket();
+    client = socket(AF_INET, SOCK_STREAM, 0);
+    SHOW(read(client, buffer, 1));
+    SHOW(dial(client));
+    fcntl(client, F_SETFL, O_NONBLOCK);
+    SHOW(dial(client));
+    SHOW(events(client, POLLOUT));
+    SHOW(pending_error(client));
+    SHOW(pending_error(client));
+
+    listen(listener, 8);
+    SHOW(dial(client));
+    SHOW(dial(client));
+    SHOW(events(client, POLLOUT));
+    SHOW(pending_error(client));
+    SHOW(events(listener, POLLIN) & POLLIN);
+    SHOW(bind(socket(AF_INET, SOCK_STREAM, 0), (void *)&address, sizeof address));
+    close(listener);
+    events(client, POLLHUP);
+    SHOW(read(client, buffer, 1));
+}
+
+static void names_and_options(void) {
+    struct sockaddr_in local, peer;
+    int value = 1;
+    open_connection();
+    getsockname(client, (void *)&local, &(socklen_t){sizeof local});
+    getpeername(server, (void *)&peer, &(socklen_t){sizeof peer});
+    SHOW(memcmp(&local, &peer, sizeof peer) == 0 && local.sin_port != address.sin_port);
+    SHOW(dial(client));
+    SHOW(accept(client, NULL, NULL));
+    setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &value, sizeof value);
+    SHOW((value = 0, getsockopt(client, IPPROTO_TCP, TCP_NODELAY, &value, &(socklen_t){4}), value));
+    SHOW((getsockopt(listener, SOL_SOCKET, SO_ACCEPTCONN, &value, &(socklen_t){4}), value));
+    fcntl(listener, F_SETFL, O_NONBLOCK);
+    SHOW(accept(listener, NULL, NULL));
+}
+
+static void edges(void) {
+    struct epoll_event event = {EPOLLIN | EPOLLRDHUP | EPOLLET};
+    int instance = epoll_create1(0);
+    open_connection();
+    epoll_ctl(instance, EPOLL_CTL_ADD, server, &event);
+    SHOW(epoll_wait(instance, &event, 1, 5));
+    write(client, "ab", 2);
+    SHOW(epoll_wait(instance, &event, 1, 4000));
+    SHOW(read(server, buffer, 1));
+    SHOW(epoll_wait(instance, &event, 1, 5));
+    write(client, "c", 1);
+    SHOW(epoll_wait(instance, &event, 1, 4000));
+    SHOW(event.events);
+    close(client);
+    SHOW(epoll_wait(instance, &event, 1, 4000));
+    SHOW(event.events);
+    SHOW(epoll_wait(instance, &event, 1, 5));
+}
+
+int main(void) {
+    RUN(partial_reads);
+    RUN(backpressure);
+    RUN(half_close);
+    RUN(write_after_close);
+    RUN(close_with_unread_bytes);
+    RUN(linger_of_zero);
+    RUN(copies_keep_a_connection_open);
+    RUN(refusals);
+    RUN(names_and_options);
+    RUN(edges);
+}
