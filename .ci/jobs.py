@@ -20,8 +20,8 @@ SECONDS_MAX = {"long": 900, "release": 4 * 3600}
 
 # These keep all cores busy, or measure time.
 ALONE = ("script/", "server/test_busy_machine.py")
-# The tests with one of these prefixes share a folder, or need too much memory to run side by side.
-ONE_AT_A_TIME = ("browser/", "command/advice::", "command/outside::")
+# Some of these measure how long a page takes, so only one browser runs at a time.
+BROWSER = "browser/"
 
 # This test needs a server, which the script starts.
 LIVE_SQL_TEST = "lib/sql::postgres_tests::a_live_server_gives_the_same_answers"
@@ -62,7 +62,7 @@ class Job:
             # Two runs of one test would write the same files.
             if self.test == other.test:
                 return False
-            if any(self.test.startswith(it) and other.test.startswith(it) for it in ONE_AT_A_TIME):
+            if self.test.startswith(BROWSER) and other.test.startswith(BROWSER):
                 return False
         return True
 
