@@ -33,7 +33,7 @@ pub(crate) mod timers;
 mod tests;
 
 use crate::engine::api::tracer::KernelModel;
-use clock::Clock;
+use clock::{Clock, History};
 use futexes::Futexes;
 use processes::Processes;
 use rand_chacha::{
@@ -49,6 +49,10 @@ use timers::Timers;
 
 /// The simulated time that one system call takes.
 const CALL_TIME: Duration = Duration::from_micros(1);
+/// After this many calls without a wait, a thread may be polling for something that needs time to pass.
+const RESTLESS_CALLS: u64 = 10_000;
+/// Its calls then take about as long as tracing them really does.
+const RESTLESS_CALL_TIME: Duration = Duration::from_micros(50);
 
 /// The virtual id of a thread. A process has the id of its first thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,11 +95,11 @@ pub(crate) struct Kernel {
 }
 
 impl Kernel {
-    /// `boot` counts from 1, and `previous_time` is the time of day at which the last boot has ended.
-    pub(crate) fn new(model: KernelModel, boot: u32, previous_time: Duration) -> Self {
+    /// `boot` counts from 1.
+    pub(crate) fn new(model: KernelModel, boot: u32, history: History) -> Self {
         let (clock, mode) = match model {
-            KernelModel::Seeded(draw) => (Clock::new(previous_time), Mode::of(draw)),
-            KernelModel::Version6 => (Clock::counting_readings(previous_time), Mode::of(0)),
+            KernelModel::Seeded(draw) => (Clock::new(history), Mode::of(draw)),
+            KernelModel::Version6 => (Clock::counting_readings(history), Mode::of(0)),
         };
         Self {
             clock,
@@ -182,7 +186,8 @@ impl Kernel {
         if self.scheduler.is_free_look(thread, class) {
             return Turn::Continues;
         }
-        self.clock.advance(CALL_TIME);
+        let is_restless = self.scheduler.count_call(thread) > RESTLESS_CALLS;
+        self.clock.advance(if is_restless { RESTLESS_CALL_TIME } else { CALL_TIME });
         self.scheduler.begin_call(thread, number, class, self.clock.uptime());
         Turn::Ends
     }

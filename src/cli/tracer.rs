@@ -57,7 +57,7 @@ use super::support::{
 use crate::{
     base::time,
     engine::api::tracer::{CallResult, FileCall, KernelModel, Tracer},
-    kernel::{Kernel, clock::EPOCH},
+    kernel::{Kernel, clock::History},
 };
 use launch::Invocation;
 use machine::Machine;
@@ -122,9 +122,16 @@ impl Tracing {
 
 /// Prepares a shell as every program is prepared, and kills it before its first instruction.
 fn try_tracing() -> Result<(), String> {
+    // Otherwise the children of a killed program become zombies of init, which a container may not reap.
+    _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
     let model = KernelModel::Seeded(0);
     let shell = Invocation::of(&["/bin/sh".to_owned()]);
-    match Machine::boot(&shell, Path::new("/"), Kernel::new(model, 1, EPOCH), model) {
+    match Machine::boot(
+        &shell,
+        (Path::new("/"), Path::new("/nowhere")),
+        Kernel::new(model, 1, History::NONE),
+        model,
+    ) {
         Ok(_) => Ok(()),
         Err(Halt::Failed(error)) => Err(error.to_string()),
         Err(_) => Err("the first process has ended at once".to_owned()),

@@ -1,7 +1,7 @@
 //! The clocks of one boot.
 //!
 //! ```text
-//!   uptime ──+ a fixed origin──▶ the monotonic clock
+//!   uptime ──+ the time since the power came on──▶ the monotonic clock
 //!          ──+ the next full hour after the last boot──▶ the time of day
 //! ```
 //!
@@ -11,8 +11,8 @@ use std::time::Duration;
 
 /// The time of day before the first boot, since 1970.
 pub(crate) const EPOCH: Duration = Duration::from_secs(2_000_000_000);
-/// The monotonic clock at a boot. Programs subtract intervals from it, so it is not zero.
-pub(crate) const MONOTONIC_ORIGIN: Duration = Duration::from_secs(100_000);
+/// The monotonic clock when the power comes on. Programs subtract intervals from it, so it is not zero.
+const MONOTONIC_ORIGIN: Duration = Duration::from_secs(100_000);
 /// The time that a reading takes if it needs no system call.
 pub(crate) const READING_TIME: Duration = Duration::from_nanos(100);
 const SECONDS_PER_HOUR: u64 = 3600;
@@ -21,14 +21,28 @@ const SECONDS_PER_HOUR: u64 = 3600;
 pub(crate) enum ClockKind {
     TimeOfDay,
     Monotonic,
-    /// The processor time of a process or thread. It equals the uptime.
+    /// The processor time of a process or thread. It is the uptime without the idle time.
     Processor,
+}
+
+/// What a boot inherits from the last one. Both are times of day.
+#[derive(Clone, Copy)]
+pub(crate) struct History {
+    pub(crate) ended_at: Duration,
+    /// `None` after a power failure. A kill ends only the processes.
+    pub(crate) powered_on_at: Option<Duration>,
+}
+
+impl History {
+    pub(crate) const NONE: Self = Self { ended_at: EPOCH, powered_on_at: None };
 }
 
 pub(crate) struct Clock {
     uptime: Duration,
+    idle: Duration,
     /// The time of day at the boot.
     origin: Duration,
+    powered_on_at: Duration,
     counted: Option<CountedTime>,
 }
 
@@ -56,16 +70,16 @@ impl CountedTime {
 }
 
 impl Clock {
-    /// `previous_time` is the time of day at which the last boot has ended, or `EPOCH`.
-    pub(super) fn new(previous_time: Duration) -> Self {
-        let hours = previous_time.saturating_sub(EPOCH).as_secs() / SECONDS_PER_HOUR + 1;
+    pub(super) fn new(history: History) -> Self {
+        let hours = history.ended_at.saturating_sub(EPOCH).as_secs() / SECONDS_PER_HOUR + 1;
         let origin = EPOCH + Duration::from_secs(hours * SECONDS_PER_HOUR);
-        Self { uptime: Duration::ZERO, origin, counted: None }
+        let powered_on_at = history.powered_on_at.unwrap_or(origin);
+        Self { uptime: Duration::ZERO, idle: Duration::ZERO, origin, powered_on_at, counted: None }
     }
 
     /// Returns the clock of version 6.
-    pub(super) fn counting_readings(previous_time: Duration) -> Self {
-        let mut clock = Self::new(previous_time);
+    pub(super) fn counting_readings(history: History) -> Self {
+        let mut clock = Self::new(history);
         let thaws_at = CountedTime::FROZEN_TIME_MAX;
         clock.counted = Some(CountedTime { now: clock.origin, thaws_at, deadlines: Vec::new() });
         clock
@@ -92,8 +106,28 @@ impl Clock {
         self.counted.is_none().then_some(self.origin)
     }
 
+    /// Returns the monotonic clock at the boot.
+    pub(crate) fn monotonic_origin(&self) -> Duration {
+        MONOTONIC_ORIGIN + self.origin.saturating_sub(self.powered_on_at)
+    }
+
+    pub(crate) fn powered_on_at(&self) -> Duration {
+        self.powered_on_at
+    }
+
+    /// Returns what the next boot inherits, if the power stays on.
+    pub(crate) fn history(&self) -> History {
+        History { ended_at: self.time_of_day(), powered_on_at: Some(self.powered_on_at) }
+    }
+
     pub(crate) fn advance(&mut self, time: Duration) {
         self.uptime += time;
+    }
+
+    /// Lets time pass in which all threads wait.
+    pub(crate) fn idle(&mut self, time: Duration) {
+        self.uptime += time;
+        self.idle += time;
     }
 
     pub(crate) fn advance_to(&mut self, uptime: Duration) {
@@ -115,8 +149,8 @@ impl Clock {
     fn peek(&self, kind: ClockKind) -> Duration {
         match kind {
             ClockKind::TimeOfDay => self.time_of_day(),
-            ClockKind::Monotonic => MONOTONIC_ORIGIN + self.uptime,
-            ClockKind::Processor => self.uptime,
+            ClockKind::Monotonic => self.monotonic_origin() + self.uptime,
+            ClockKind::Processor => self.uptime.saturating_sub(self.idle),
         }
     }
 

@@ -16,7 +16,7 @@ use super::{
 use crate::base::table::Table;
 use std::time::Duration;
 
-/// After this many looks in a row, one counts as a call, so that a loop of them lets others run.
+/// After this many looks in a row, further ones count as calls, so that a loop of them lets others run.
 const FREE_LOOKS_MAX: u32 = 1000;
 /// The number of fruitless calls in a row after which a thread begins to sleep.
 const FREE_POLLS_MAX: u32 = 3;
@@ -24,8 +24,9 @@ const FREE_POLLS_MAX: u32 = 3;
 const POLL_SLEEP: (Duration, Duration) = (Duration::from_micros(1), Duration::from_millis(1));
 /// Those of a thread that loops without calls. Each round takes the tracer much longer.
 const SPIN_SLEEP: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(25));
-/// The sum of the stalls in one step, so that they do not exhaust a program's own timeouts.
+/// Beyond this sum in one step, stalls are short, so that they do not exhaust a program's own timeouts.
 const STALLED_TIME_MAX: Duration = Duration::from_millis(200);
+const LATE_STALL_MAX: Duration = Duration::from_micros(32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallClass {
@@ -74,6 +75,7 @@ struct Thread {
     /// The number of its calls, by their number.
     call_counts: Table<u16, u64>,
     turns: u64,
+    calls_since_wait: u64,
     looks_in_a_row: u32,
     polls_in_a_row: u32,
 }
@@ -115,6 +117,7 @@ impl Scheduler {
             stall_after_call: None,
             call_counts: Table::new(),
             turns: 0,
+            calls_since_wait: 0,
             looks_in_a_row: 0,
             polls_in_a_row: 0,
         };
@@ -178,21 +181,28 @@ impl Scheduler {
 
     pub(super) fn is_free_look(&mut self, id: Id, class: CallClass) -> bool {
         let thread = self.thread(id);
-        let is_free = class == CallClass::Look && thread.looks_in_a_row < FREE_LOOKS_MAX;
-        thread.looks_in_a_row = if is_free { thread.looks_in_a_row + 1 } else { 0 };
-        is_free
+        let is_look = class == CallClass::Look;
+        thread.looks_in_a_row = if is_look { thread.looks_in_a_row.saturating_add(1) } else { 0 };
+        is_look && thread.looks_in_a_row <= FREE_LOOKS_MAX
+    }
+
+    /// Returns the number of a thread's calls since its last wait, with this one.
+    pub(super) fn count_call(&mut self, id: Id) -> u64 {
+        let thread = self.thread(id);
+        thread.calls_since_wait += 1;
+        thread.calls_since_wait
     }
 
     pub(super) fn begin_call(&mut self, id: Id, number: u16, class: CallClass, now: Duration) {
         let count = self.thread(id).call_counts.entry_or_default(number);
         *count += 1;
         let count = *count;
-        if STALLED_TIME_MAX <= self.stalled {
-            return;
-        }
+        let limit = if self.stalled < STALLED_TIME_MAX { Duration::MAX } else { LATE_STALL_MAX };
         match self.mode.stall(id, (number, class), count) {
-            Some(Stall::Before(length)) => self.stall(id, length, now),
-            Some(Stall::After(length)) => self.thread(id).stall_after_call = Some(length),
+            Some(Stall::Before(length)) => self.stall(id, length.min(limit), now),
+            Some(Stall::After(length)) => {
+                self.thread(id).stall_after_call = Some(length.min(limit));
+            }
             None => {}
         }
     }
@@ -242,6 +252,7 @@ impl Scheduler {
     /// Parks a thread until it is woken, or its call times out.
     pub(crate) fn park(&mut self, id: Id, wait: Wait) {
         let thread = self.thread(id);
+        thread.calls_since_wait = 0;
         thread.parked = Some(Parked { wait, until: thread.deadline });
     }
 

@@ -132,7 +132,9 @@ impl Socket {
                 bound.port() == address.port()
                     && address::covers(bound.ip(), self.options.is_ipv6_only, address.ip())
             }
-            (Some(Address::Unix(bound)), Address::Unix(name)) => bound.key == name.key,
+            (Some(Address::Unix(bound)), Address::Unix(name)) => {
+                bound.file == name.file && (name.file.is_some() || bound.key == name.key)
+            }
             _ => false,
         }
     }
@@ -275,8 +277,7 @@ impl Sockets {
         if matches!(address, Address::Ip(ip) if !address::is_local(ip.ip())) {
             return Err(Error::NetworkUnreachable);
         }
-        // The newest listener owns a path whose file was replaced.
-        let mut listeners = self.table.iter().rev().filter(|(_, it)| it.is_listening());
+        let mut listeners = self.table.iter().filter(|(_, it)| it.is_listening());
         let listener = listeners.find(|(_, it)| it.receives_at(&address));
         let listener = *listener.ok_or(Error::ConnectionRefused)?.0;
         self.aim(id, address)?;

@@ -1,7 +1,7 @@
 //! Drives the kernel as a tracer would, with scripted threads instead of programs.
 
 use super::{
-    clock::{ClockKind, EPOCH},
+    clock::ClockKind,
     futexes::{ANY_BIT, Key},
     processes::Selection,
     scheduler::Wait,
@@ -15,7 +15,7 @@ const WRITE: u16 = 1;
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 fn kernel(draw: u64) -> Kernel {
-    Kernel::new(KernelModel::Seeded(draw), 1, EPOCH)
+    Kernel::new(KernelModel::Seeded(draw), 1, History::NONE)
 }
 
 /// Runs threads that each make some writes. Returns the thread and the time of each.
@@ -53,10 +53,10 @@ fn a_draw_repeats_its_order_and_the_draws_reach_every_order() {
 }
 
 #[test]
-fn the_calm_draw_has_no_stall_and_the_stalls_of_a_step_are_bounded() {
+fn the_calm_draw_has_no_stall_and_the_stalls_of_a_step_soon_become_short() {
     let end = |draw| run_writers(draw, &[1000]).last().unwrap().1;
     assert_eq!(end(0), CALL_TIME * 1000);
-    assert!((200 * MILLISECOND..210 * MILLISECOND).contains(&end(3)), "{:?}", end(3));
+    assert!((200 * MILLISECOND..240 * MILLISECOND).contains(&end(3)), "{:?}", end(3));
 }
 
 #[test]
@@ -75,13 +75,16 @@ fn a_thread_that_only_polls_sleeps_for_growing_periods() {
 }
 
 #[test]
-fn looks_take_no_time_but_a_loop_of_them_yields() {
+fn looks_take_no_time_but_a_loop_of_them_yields_and_lets_time_pass() {
     let mut kernel = kernel(0);
     let thread = kernel.start_process(None);
     let looks =
         (0..5000).take_while(|_| kernel.begin_call(thread, 0, CallClass::Look) == Turn::Continues);
     assert_eq!(looks.count(), 1000);
     assert_eq!(kernel.clock.uptime(), CALL_TIME);
+
+    (0..30_000).for_each(|_| _ = kernel.begin_call(thread, 0, CallClass::Look));
+    assert!(Duration::from_secs(1) < kernel.clock.uptime());
 }
 
 #[test]
@@ -112,11 +115,22 @@ fn a_late_timer_counts_what_it_has_missed_and_keeps_its_phase() {
 }
 
 #[test]
-fn the_time_of_day_never_goes_back_across_a_boot() {
+fn only_a_power_failure_sets_a_clock_back_and_only_the_monotonic_one() {
     let mut first = kernel(0);
     first.clock.advance(Duration::from_secs(3 * 3600 + 1));
-    let end = first.clock.read(ClockKind::TimeOfDay);
-    assert!(end < Kernel::new(KernelModel::Seeded(0), 2, end).clock.read(ClockKind::TimeOfDay));
+    let killed = first.clock.history();
+    let mut goes_on = |history, kind| {
+        let mut second = Kernel::new(KernelModel::Seeded(0), 2, history);
+        first.clock.read(kind) < second.clock.read(kind)
+    };
+    let off = History { powered_on_at: None, ..killed };
+    let cases = [
+        (killed, ClockKind::TimeOfDay),
+        (killed, ClockKind::Monotonic),
+        (off, ClockKind::TimeOfDay),
+        (off, ClockKind::Monotonic),
+    ];
+    assert_eq!(cases.map(|(history, kind)| goes_on(history, kind)), [true, true, true, false]);
 }
 
 #[test]

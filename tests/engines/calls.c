@@ -2,6 +2,7 @@
 // ways must pass, lose writes, or be inconclusive. A record is the request itself.
 #define _GNU_SOURCE
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 #include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/wait.h>
@@ -74,6 +76,26 @@ static void check_modes(void) {
     chmod("sealed", 0500);
 }
 
+// Names an empty file after the log's inode, and expects that name in later boots.
+static void check_inode(void) {
+    struct stat status;
+    char name[32];
+    fstat(file, &status);
+    sprintf(name, "%lu", status.st_ino);
+    if (open(name, size > 0 ? O_RDONLY : O_CREAT | O_RDONLY, 0600) < 0) abort();
+    sync_directory(".");
+}
+
+// Expects the id of the machine's boot that an earlier process has seen, as after a kill.
+static void check_boot_id(void) {
+    char name[9] = "";
+    struct statfs system;
+    int id = open("/proc/sys/kernel/random/boot_id", O_RDONLY);
+    if (fstatfs(id, &system) < 0 || system.f_type != PROC_SUPER_MAGIC || read(id, name, 8) != 8) exit(9);
+    if (open(name, size > 0 ? O_RDONLY : O_CREAT | O_RDONLY, 0600) < 0) abort();
+    sync_directory(".");
+}
+
 static void wait_for_time_of_day(void) {
     pthread_cond_t never = PTHREAD_COND_INITIALIZER;
     pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -123,6 +145,10 @@ static void open_log(void) {
     if (IS("probe") && syscall(SYS_io_uring_setup, 8, line) < 0 && size > 0) abort();
     if (IS("exchange")) renameat2(AT_FDCWD, "log", AT_FDCWD, "other", RENAME_EXCHANGE);
     if (IS("modes")) check_modes();
+    if (IS("shared_memory") && open("/dev/shm/calls", O_CREAT | O_EXCL | O_RDWR, 0600) < 0) abort();
+    if (IS("stale_pipe") && mkfifo("pipe", 0600) < 0) abort();
+    if (IS("inode")) check_inode();
+    if (IS("boot_id")) check_boot_id();
     if (IS("map_counter")) map_counter();
     if (IS("timer")) start(empty_log_later);
     if (IS("early_sync") || IS("early_answer")) start(sync_on_request);
@@ -160,6 +186,10 @@ static int append(void) {
     }
     if (IS("sync_file_range")) return sync_file_range(file, 0, 0, 7) == 0;
     if (IS("syncfs")) return syncfs(file) == 0;
+    if (IS("syncfs_elsewhere")) return syncfs(open("/usr", O_RDONLY)) == 0;
+    if (IS("msync_read_only")) {
+        return msync(mmap(NULL, CAPACITY, PROT_READ, MAP_SHARED, open("log", O_RDONLY), 0), CAPACITY, MS_SYNC) == 0;
+    }
     return IS("dsync") || IS("unsynced") || IS("beside") || fdatasync(file) == 0;
 }
 

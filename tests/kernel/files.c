@@ -65,6 +65,10 @@ static void metadata(void) {
     SHOW(extended.stx_size);
     SHOW(extended.stx_mode);
     SHOW(stat("file/inner", &after));
+    SHOW(syscall(SYS_utimes, "file", -1L));
+    SHOW(fcntl(file, F_GETLK, -1L));
+    SHOW(fsync(open("file", O_PATH)));
+    SHOW(syncfs(-1));
     sprintf(text, "/proc/self/fd/%d", file);
     other[readlink(text, other, sizeof other)] = 0;
     SHOW(strcmp(other, realpath("file", text)) == 0);
@@ -87,6 +91,7 @@ static void own_process(void) {
     closefrom(3);
     SHOW(count_entries(opendir("/proc/self/fd")));
     SHOW(system("exit 3"));
+    SHOW(system("echo '#!/bin/sh\n[ $0 = \"$PWD/script\" ]' >script; chmod +x script; \"$PWD/script\" && rm script"));
 }
 
 static void machine(void) {

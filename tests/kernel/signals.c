@@ -55,6 +55,7 @@ static void masks(void) {
     raise(SIGUSR1);
     mask(SIG_UNBLOCK, SIGUSR1);
     SHOW(signals);
+    SHOW(syscall(SYS_rt_sigqueueinfo, getpid(), SIGUSR1, -1L));
 }
 
 static void waiting(void) {

@@ -44,9 +44,14 @@ static void pipes(void) {
 
 static void named_pipe(void) {
     mkfifo("pipe", 0600);
+    long before = now_ms(CLOCK_MONOTONIC);
     pid_t child = fork();
-    if (child == 0) _exit(write(open("pipe", O_WRONLY), "abc", 3));
+    if (child == 0) {
+        usleep(10000);
+        _exit(write(open("pipe", O_WRONLY), "abc", 3));
+    }
     int reader = open("pipe", O_RDONLY);
+    SHOW(now_ms(CLOCK_MONOTONIC) - before >= 10);
     SHOW(read(reader, buffer, 10));
     SHOW(status_of(child));
     SHOW(read(reader, buffer, 10));
@@ -80,6 +85,7 @@ static void unix_sockets(void) {
     SHOW(bind(socket(AF_UNIX, SOCK_STREAM, 0), (void *)&address, sizeof address));
     SHOW(connect(client, (void *)&address, sizeof address));
     listen(listener, 8);
+    rename("socket", strcpy(address.sun_path, "moved"));
     SHOW(connect(client, (void *)&address, sizeof address));
     SHOW(write(client, "early", 5));
 
@@ -94,7 +100,7 @@ static void unix_sockets(void) {
     SHOW(send(client, "x", 1, MSG_NOSIGNAL));
     close(listener);
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), (void *)&address, sizeof address));
-    SHOW(unlink("socket"));
+    SHOW(unlink("moved"));
 
     socketpair(AF_UNIX, SOCK_DGRAM, 0, ends);
     write(ends[0], "one", 3);

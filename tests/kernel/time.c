@@ -8,6 +8,8 @@ static void sleeps(void) {
     struct timeval day;
     long before = now_ms(CLOCK_MONOTONIC);
     SHOW(usleep(20000));
+    clock_t used = clock();
+    SHOW((usleep(200000), clock() - used < CLOCKS_PER_SEC / 10));
     SHOW(now_ms(CLOCK_MONOTONIC) - before >= 20);
     struct timespec deadline = after_ms(CLOCK_REALTIME, 10);
     SHOW(clock_nanosleep(CLOCK_REALTIME, TIMER_ABSTIME, &deadline, NULL));
@@ -83,12 +85,13 @@ static void *set_later(void *unused) {
 }
 
 static void spinning(void) {
-    for (int way = 0; way < 3; way++) {
+    for (int way = 0; way < 4; way++) {
         is_set = 0;
         pthread_t thread = start(set_later, 0);
         while (way == 0 && !is_set) {}
         while (way == 1 && !is_set) now_ms(CLOCK_MONOTONIC);
         while (way == 2 && !is_set) sched_yield();
+        while (way == 3 && !is_set) access("/", F_OK);
         SHOW(pthread_join(thread, NULL));
     }
 }

@@ -19,6 +19,7 @@ use crate::{
     cli::support::temporary_folder::Subfolder,
     engine::{api::tracer::KernelModel, storage::disk::FileTree},
 };
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 use std::{
     fs::{self, Permissions},
     io,
@@ -32,6 +33,8 @@ use std::{
 struct Attributes {
     permissions: Permissions,
     modified: Duration,
+    /// Its inode, as the program sees it.
+    number: u64,
 }
 
 pub(super) struct Files {
@@ -42,6 +45,8 @@ pub(super) struct Files {
     pub(super) inodes: Inodes,
     /// By name in the folder, as the latest boot with that name has left them.
     attributes: Table<String, Attributes>,
+    /// The real paths and the modes of the folder's sockets and named pipes.
+    special_files: Vec<(PathBuf, u32)>,
     /// The files outside the folder that were written, as the program sees them.
     pub(super) written_outside: Set<PathBuf>,
     /// Those that this boot has written after its first answer, and those that an earlier one has.
@@ -63,6 +68,7 @@ impl Files {
             folder,
             inodes: Inodes::default(),
             attributes: Table::new(),
+            special_files: Vec::new(),
             written_outside: Set::new(),
             filled: Set::new(),
             inherited: Set::new(),
@@ -86,18 +92,39 @@ impl Files {
             self.inherited.insert(*key);
         }
         self.folder.restore(tree)?;
+        self.restore_special_files(tree, time)?;
+        let mut numbers = Set::new();
         // A directory comes after its contents, since it may deny access to them.
         for name in tree.0.keys().map(String::as_str).rev().chain([""]) {
             let path = self.folder.root().join(name);
-            let attributes = self.attributes.get(name).cloned();
-            let modified = attributes.as_ref().map_or(time, |attributes| attributes.modified);
-            self.note_creation(FileKey::of(&path.metadata()?), modified);
-            match attributes {
-                Some(it) => fs::set_permissions(&path, it.permissions)?,
-                None if name.is_empty() => {
+            let key = FileKey::of(&path.metadata()?);
+            let Some(attributes) = self.attributes.get(name).cloned() else {
+                self.note_creation(key, time);
+                if name.is_empty() {
                     fs::set_permissions(&path, Permissions::from_mode(0o700))?;
                 }
-                None => {}
+                continue;
+            };
+            self.note_creation(key, attributes.modified);
+            // A file may have had both names, one after the other.
+            if numbers.insert(attributes.number) {
+                self.inodes.restore_number(key, attributes.number);
+            }
+            fs::set_permissions(&path, attributes.permissions)?;
+        }
+        Ok(())
+    }
+
+    /// Leaves the sockets and named pipes of the last boot in the way, as a real disk would. An empty
+    /// image is a wiped disk.
+    fn restore_special_files(&mut self, tree: &FileTree, time: Duration) -> io::Result<()> {
+        for (path, mode) in std::mem::take(&mut self.special_files) {
+            // The crash may have lost its directory, or have kept a file with its name.
+            if !tree.0.is_empty()
+                && mknodat(CWD, &path, FileType::from_raw_mode(mode), Mode::from_raw_mode(mode), 0)
+                    .is_ok()
+            {
+                self.note_creation(FileKey::of(&path.metadata()?), time);
             }
         }
         Ok(())
@@ -114,8 +141,10 @@ impl Files {
                 fs::set_permissions(&path, Permissions::from_mode(permissions.mode() | needed))?;
             }
             let modified = self.inodes.modified(&metadata);
-            self.attributes.insert(name.to_owned(), Attributes { permissions, modified });
+            let number = self.inodes.number(FileKey::of(&metadata));
+            self.attributes.insert(name.to_owned(), Attributes { permissions, modified, number });
         }
+        self.special_files = self.folder.special_files()?;
         Ok(())
     }
 

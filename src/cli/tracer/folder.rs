@@ -25,7 +25,7 @@ use rustix::{fs::SeekFrom, io::Errno};
 use std::{
     fs::{self, File},
     io,
-    os::unix::fs::FileExt as _,
+    os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _},
     path::{Path, PathBuf},
 };
 
@@ -169,6 +169,25 @@ impl Folder {
         if self.model == KernelModel::Version6 { Ok(()) } else { self.trace_maps(disk) }
     }
 
+    /// Lists the sockets and named pipes with their modes. Version 6 loses them at each boot.
+    pub(super) fn special_files(&self) -> io::Result<Vec<(PathBuf, u32)>> {
+        let mut found = Vec::new();
+        if self.model == KernelModel::Version6 {
+            return Ok(found);
+        }
+        let directories = self.traced.0.iter().filter(|(_, content)| content.is_none());
+        for directory in directories.map(|(name, _)| name.as_str()).chain([""]) {
+            for entry in fs::read_dir(self.root.join(directory)).into_iter().flatten() {
+                let entry = entry?;
+                let kind = entry.file_type()?;
+                if (kind.is_socket() || kind.is_fifo()) && self.name_of(&entry.path()).is_some() {
+                    found.push((entry.path(), entry.metadata()?.mode()));
+                }
+            }
+        }
+        Ok(found)
+    }
+
     /// Describes a difference between the folder and the traced calls. No thread may be running.
     pub(super) fn find_untraced_change(&self) -> io::Result<Option<String>> {
         let mut real = Table::new();
@@ -203,7 +222,7 @@ impl Folder {
         Ok(offset.map(|offset| format!("{name} differs at offset {offset}")))
     }
 
-    /// Lists what a crash would keep of a directory, so no sockets and no pipes.
+    /// Lists what the simulated disk keeps of a directory, so no sockets and no pipes.
     fn list(&self, directory: &Path, found: &mut Table<String, fs::FileType>) -> io::Result<()> {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;

@@ -75,6 +75,11 @@ impl Inodes {
         }
     }
 
+    /// Gives a restored file the number that it has had.
+    pub(super) fn restore_number(&mut self, key: FileKey, number: u64) {
+        self.table.entry_or_default(key).number = number;
+    }
+
     pub(super) fn note_creation(&mut self, key: FileKey, time: Duration) {
         self.table.insert(key, Inode { number: 0, modified: Some(time) });
     }

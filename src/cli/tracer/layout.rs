@@ -10,6 +10,7 @@
 
 use super::{
     Halt,
+    launch::FIRST_HIDDEN,
     linux::STACK_BYTES,
     memory::{Map, WORD_BYTES, words_of},
     tracees::{Group, Tracee},
@@ -23,7 +24,7 @@ use nix::{
 use std::{
     ffi::OsStr,
     ops::Range,
-    os::{fd::RawFd, unix::ffi::OsStrExt as _},
+    os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
 };
 
@@ -87,6 +88,21 @@ impl Stack {
         self.vector.iter().find(|[kind, _]| *kind == wanted).map_or(0, |[_, value]| *value)
     }
 
+    /// Makes the paths that Linux has put among the arguments of a script virtual again.
+    fn hide_root(&mut self, root: &Path) {
+        let root = root.as_os_str().as_bytes();
+        let argument_count = self.lists[0] as usize;
+        let path = self.vector.iter_mut().filter(|[kind, _]| *kind == libc::AT_EXECFN);
+        for address in self.lists[1..=argument_count].iter_mut().chain(path.map(|[_, value]| value))
+        {
+            let text = &mut self.texts[(*address - self.texts_address) as usize..];
+            if text.starts_with(root) {
+                text[..root.len()].fill(0);
+                *address += root.len() as u64;
+            }
+        }
+    }
+
     fn executed_path(&self) -> PathBuf {
         let text = &self.texts[(self.entry(libc::AT_EXECFN) - self.texts_address) as usize..];
         OsStr::from_bytes(text.split(|byte| *byte == 0).next().unwrap_or_default()).into()
@@ -104,15 +120,16 @@ struct Shifts {
 pub(super) fn fix(
     tracee: &mut Tracee,
     group: &mut Group,
-    pages: RawFd,
+    private_root: &Path,
     process: &Process,
     random: &[u8],
 ) -> Result<Program, Halt> {
-    map_shared_pages(tracee, group, pages)?;
+    map_shared_pages(tracee, group)?;
     let maps = tracee.memory().maps()?;
     let old_stack = maps.iter().find(|map| map.addresses.contains(&tracee.registers.rsp));
     let old_stack = old_stack.ok_or(Halt::Vanished)?;
-    let stack = Stack::read(tracee, old_stack.addresses.end)?;
+    let mut stack = Stack::read(tracee, old_stack.addresses.end)?;
+    stack.hide_root(private_root);
 
     let random_maps =
         maps.iter().filter(|map| (PAGES.end..ADDRESS_LIMIT).contains(&map.addresses.start));
@@ -133,7 +150,7 @@ fn belongs_to_linux(map: &Map) -> bool {
 }
 
 /// The first injected call has to borrow the program's first instruction.
-fn map_shared_pages(tracee: &mut Tracee, group: &mut Group, pages: RawFd) -> Result<(), Halt> {
+fn map_shared_pages(tracee: &mut Tracee, group: &mut Group) -> Result<(), Halt> {
     tracee.instruction = tracee.registers.rip;
     let address = std::ptr::without_provenance_mut(tracee.instruction as usize);
     let original = ptrace::read(tracee.thread, address)?;
@@ -141,6 +158,7 @@ fn map_shared_pages(tracee: &mut Tracee, group: &mut Group, pages: RawFd) -> Res
 
     let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
     let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
+    let pages = *FIRST_HIDDEN + 1;
     let arguments = [PAGES.start, PAGES.end - PAGES.start, protection, flags, pages as u64, 0];
     tracee.inject(group, "map the vDSO", libc::SYS_mmap, arguments)?;
     tracee.instruction = vdso::INSTRUCTION;

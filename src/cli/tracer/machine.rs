@@ -18,6 +18,7 @@ use super::{
     descriptors::Descriptors,
     files::Files,
     filter,
+    inodes::FileKey,
     launch::{self, Invocation, Launched},
     layout::{HEAP, Program},
     output::Output,
@@ -39,7 +40,11 @@ use crate::{
 use nix::{libc::c_int, unistd::Pid};
 use rustix::io::Errno;
 use signals::{Notification, Origin, SignalFile};
-use std::{os::fd::BorrowedFd, path::Path, time::Duration};
+use std::{
+    os::fd::BorrowedFd,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// Background work that takes more turns than this goes on during later steps.
 const SETTLING_TURNS_MAX: u32 = 20_000;
@@ -76,6 +81,8 @@ pub(super) struct PendingCall {
     pub(super) has_waited: bool,
     /// The bytes that it has transferred before it has waited.
     pub(super) transferred: usize,
+    /// The descriptor of a named pipe that waits for its writer.
+    pub(super) opened: Option<u64>,
     /// The child of a `vfork`.
     pub(super) child: Option<Id>,
 }
@@ -165,6 +172,12 @@ pub(super) struct Machine {
     /// Whether the last descriptor of a channel may have been closed.
     pub(super) may_have_closed: bool,
 
+    /// For each file with a shared map, whether all its maps are of read-only descriptors, which `msync`
+    /// ignores.
+    pub(super) read_only_maps: Table<FileKey, bool>,
+    /// The real folder that has the private paths.
+    private_root: PathBuf,
+
     /// The calls of this step.
     pub(super) log: Vec<SystemCall>,
     pub(super) has_answered: bool,
@@ -180,7 +193,7 @@ impl Machine {
     /// Starts a program, and leaves it before its first instruction.
     pub(super) fn boot(
         invocation: &Invocation,
-        data: &Path,
+        (data, private_root): (&Path, &Path),
         mut kernel: Kernel,
         model: KernelModel,
     ) -> Result<Self, Halt> {
@@ -206,6 +219,8 @@ impl Machine {
             signal_files: Table::new(),
             last_object: 0,
             may_have_closed: false,
+            read_only_maps: Table::new(),
+            private_root: private_root.to_owned(),
             log: Vec::new(),
             has_answered: false,
             watches_files: false,
@@ -294,16 +309,22 @@ impl Machine {
     /// Moves the clock to the next deadline. The program's own waits use up the patience.
     fn skip_idle_time(&mut self, goal: Goal, patience: &mut Duration) -> Result<(), Halt> {
         let deadline = self.kernel.next_deadline();
-        if let Goal::Uptime(uptime) = goal {
-            self.kernel.clock.advance_to(uptime.min(deadline.unwrap_or(uptime)));
+        let scheduler = &self.kernel.scheduler;
+        let is_busy =
+            scheduler.has_thread_in(Wait::Stall) || scheduler.has_thread_in(Wait::Backoff);
+        let end = match goal {
+            Goal::Uptime(uptime) => uptime.min(deadline.unwrap_or(uptime)),
+            _ => deadline.ok_or(Halt::TimedOut)?,
+        };
+        let length = end.saturating_sub(self.now());
+        if is_busy {
+            self.kernel.clock.advance(length);
             return Ok(());
         }
-        let idle = deadline.ok_or(Halt::TimedOut)?.saturating_sub(self.now());
-        let scheduler = &self.kernel.scheduler;
-        if !scheduler.has_thread_in(Wait::Stall) && !scheduler.has_thread_in(Wait::Backoff) {
-            *patience = patience.checked_sub(idle).ok_or(Halt::TimedOut)?;
+        if !matches!(goal, Goal::Uptime(_)) {
+            *patience = patience.checked_sub(length).ok_or(Halt::TimedOut)?;
         }
-        self.kernel.clock.advance(idle);
+        self.kernel.clock.idle(length);
         Ok(())
     }
 

@@ -8,7 +8,9 @@
 //!
 //! This makes runs equal, and keeps them apart. It confines no program.
 
-use crate::{base::table::Set, engine::api::tracer::KernelModel};
+use crate::{
+    base::table::Set, cli::support::temporary_folder::remove_tree, engine::api::tracer::KernelModel,
+};
 use std::{
     fs, io,
     path::{Component, Path, PathBuf},
@@ -18,7 +20,8 @@ use std::{
 const HOME: &str = "/splitbrain";
 /// Version 6 had real paths of this length, and some programs write theirs into their files.
 const HOME_OF_VERSION_6: &str = "/dev/shm/splitbrain-00000000/00000000";
-const SHARED_FOLDERS: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
+const SHARED_MEMORY: &str = "/dev/shm";
+const SHARED_FOLDERS: [&str; 3] = ["/tmp", "/var/tmp", SHARED_MEMORY];
 
 pub(super) struct Paths {
     /// The real folder that has each private path below it, without links.
@@ -53,6 +56,16 @@ impl Paths {
     /// Returns the node's folder, as the program sees it.
     pub(super) fn data(&self) -> PathBuf {
         self.home.join("data")
+    }
+
+    pub(super) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    pub(super) fn empty_shared_memory(&self) -> io::Result<()> {
+        let folder = self.private(Path::new(SHARED_MEMORY));
+        remove_tree(&folder)?;
+        fs::create_dir(folder)
     }
 
     /// Returns the place below the private root for an absolute path.

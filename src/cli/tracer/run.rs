@@ -30,7 +30,7 @@ use crate::{
         sim::cancel::{RunCancelled, unwind_if_cancelled},
         storage::disk::FileTree,
     },
-    kernel::{Kernel, clock::EPOCH},
+    kernel::{Kernel, clock::History},
 };
 use nix::{libc, sys::signal::Signal};
 use std::{io, sync::Arc, time::Duration};
@@ -45,8 +45,7 @@ pub(super) struct RunTracer {
     refusals: Refusals,
     remarks: Remarks,
     boots: u32,
-    /// The time of day at which the last boot has ended.
-    previous_time: Duration,
+    history: History,
 }
 
 fn real_duration(duration: time::Duration) -> Duration {
@@ -61,9 +60,12 @@ impl Tracer for RunTracer {
         let limit = length_of(phase, self.tracing.timeout);
         let result = match step {
             Step::Kill => self.kill(),
-            Step::Boot(files, model) => self
-                .boot(files, model, limit)
-                .and_then(|()| self.run("", Goal::Answer, limit, disk)),
+            Step::Boot { files, model, has_lost_power } => {
+                let booted = self
+                    .lose_memory(has_lost_power, model)
+                    .and_then(|()| self.boot(files, model, limit));
+                booted.and_then(|()| self.run("", Goal::Answer, limit, disk))
+            }
             Step::Request(line) => self.run(&format!("{line}\n"), Goal::Answer, limit, disk),
             Step::Pass(time) => {
                 let end = self.machine().now() + real_duration(time);
@@ -109,12 +111,24 @@ impl RunTracer {
             refusals,
             remarks: Remarks::default(),
             boots: 0,
-            previous_time: EPOCH,
+            history: History::NONE,
         }
     }
 
     fn machine(&mut self) -> &mut Machine {
         self.machine.as_mut().expect("the first step is a boot")
+    }
+
+    /// Ends what only a kill leaves: `/dev/shm`, the monotonic clock and the boot's id. Version 6 keeps them.
+    fn lose_memory(&mut self, has_lost_power: bool, model: KernelModel) -> Result<(), Halt> {
+        if let Some((files, _)) = &self.workplace
+            && has_lost_power
+            && model != KernelModel::Version6
+        {
+            files.paths.empty_shared_memory()?;
+            self.history.powered_on_at = None;
+        }
+        Ok(())
     }
 
     fn boot(
@@ -149,12 +163,17 @@ impl RunTracer {
             self.workplace = Some((files, Alarm::start()?));
         }
         let (files, _) = self.workplace.as_mut().expect("it was just created");
-        files.restore(tree, self.previous_time)?;
+        files.restore(tree, self.history.ended_at)?;
 
         self.boots += 1;
         self.refusals.begin_boot();
-        let kernel = Kernel::new(model, self.boots, self.previous_time);
-        self.machine = Some(Machine::boot(invocation, &files.paths.data(), kernel, model)?);
+        let kernel = Kernel::new(model, self.boots, self.history);
+        self.machine = Some(Machine::boot(
+            invocation,
+            (&files.paths.data(), files.paths.root()),
+            kernel,
+            model,
+        )?);
         Ok(())
     }
 
@@ -203,7 +222,7 @@ impl RunTracer {
     fn shut_down(&mut self) -> Option<&mut Files> {
         let machine = self.machine.take()?;
         let (files, _) = self.workplace.as_mut().expect("a boot has its files");
-        self.previous_time = machine.kernel.clock.time_of_day();
+        self.history = machine.kernel.clock.history();
         self.remarks.add(&Remarks {
             refusals: self.refusals.of_boot().iter().cloned().collect(),
             written_outside: files

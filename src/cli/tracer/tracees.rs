@@ -112,12 +112,20 @@ impl Group {
             return Ok(stop);
         }
         loop {
-            let (stopped, stop) = self.next_stop()?;
-            if stopped == thread || stop == Stop::Exec {
+            if let Some(stop) = self.take_next(thread)? {
                 return Ok(stop);
             }
-            self.unclaimed.insert(stopped, stop);
         }
+    }
+
+    /// Takes the next stop of any thread, and returns it if it is this one's.
+    pub(super) fn take_next(&mut self, thread: Pid) -> Result<Option<Stop>, Halt> {
+        let (stopped, stop) = self.next_stop()?;
+        if stopped == thread || stop == Stop::Exec {
+            return Ok(Some(stop));
+        }
+        self.unclaimed.insert(stopped, stop);
+        Ok(None)
     }
 
     /// Waits until a dying thread has ended, and returns its status.
@@ -146,7 +154,9 @@ impl Group {
             return;
         }
         _ = killpg(self.leader, Signal::SIGKILL);
-        while self.next_stop().is_ok() {}
+        // Orphans become children of any thread of this process.
+        let options = WaitOptions::from_bits_retain(libc::__WALL as u32);
+        while rustix::io::retry_on_intr(|| waitpgid(self.id(), options)).is_ok() {}
     }
 }
 

@@ -11,7 +11,7 @@
 #![expect(unsafe_code, reason = "a vDSO is machine code")]
 
 use super::memory::{PAGE_BYTES, bytes_of, structure};
-use crate::kernel::clock::{Clock, MONOTONIC_ORIGIN, READING_TIME};
+use crate::kernel::clock::{Clock, READING_TIME};
 use nix::libc::{self, Elf64_Ehdr, Elf64_Phdr, Elf64_Sym};
 use rustix::fs::{MemfdFlags, memfd_create};
 use std::{
@@ -28,7 +28,7 @@ use std::{
 
 /// The pages are below everything that Linux places at random.
 pub(super) const PAGES: Range<u64> = 0x4f00_0000_0000..0x4f00_0000_0000 + 6 * PAGE_BYTES;
-/// Three numbers of nanoseconds: the uptime, its limit, and the time of day at the boot.
+/// In nanoseconds: the uptime, its limit, and the time of day and the monotonic clock at the boot.
 const CLOCK: u64 = PAGES.start + PAGE_BYTES;
 /// For the arguments of injected calls.
 pub(super) const SCRATCH: Range<u64> = CLOCK + PAGE_BYTES..PAGES.end;
@@ -84,7 +84,7 @@ splitbrain_vdso_code:
     mov eax, {time_of_day_clocks}
     bt eax, edi
     jc 2f
-    movabs r9, {monotonic_origin}
+    mov r9, [r8 + 24]
     mov eax, {monotonic_clocks}
     bt eax, edi
     jnc 3f
@@ -151,7 +151,6 @@ splitbrain_vdso_code:
     slot = const SLOT_BYTES,
     clock = const CLOCK,
     reading = const READING_TIME.as_nanos() as u64,
-    monotonic_origin = const MONOTONIC_ORIGIN.as_nanos() as u64,
     time_of_day_clocks = const TIME_OF_DAY_CLOCKS,
     monotonic_clocks = const MONOTONIC_CLOCKS,
     clock_gettime = const libc::SYS_clock_gettime,
@@ -277,8 +276,10 @@ impl SharedPages {
     pub(super) fn publish(&self, clock: &Clock) -> io::Result<()> {
         let uptime = clock.uptime();
         let times = match clock.steady_origin() {
-            Some(origin) => [uptime, uptime + READING_TIME * READINGS_MAX, origin],
-            None => [uptime, Duration::ZERO, Duration::ZERO],
+            Some(origin) => {
+                [uptime, uptime + READING_TIME * READINGS_MAX, origin, clock.monotonic_origin()]
+            }
+            None => [uptime, Duration::ZERO, Duration::ZERO, Duration::ZERO],
         };
         let words = times.map(|time| (time.as_nanos() as u64).to_ne_bytes());
         self.0.write_all_at(words.as_flattened(), CLOCK - PAGES.start)

@@ -83,7 +83,7 @@ pub(crate) enum KernelModel {
 )]
 pub(crate) enum Step<'a> {
     /// Starts a process in a folder with these files, and waits for its first line.
-    Boot(&'a FileTree, KernelModel),
+    Boot { files: &'a FileTree, model: KernelModel, has_lost_power: bool },
     /// Sends a line, and waits for the answer.
     Request(&'a str),
     /// Lets simulated time pass, so that timers fire.

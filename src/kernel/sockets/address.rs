@@ -26,6 +26,8 @@ pub(crate) struct UnixName {
     pub(crate) written: Vec<u8>,
     /// The absolute path, or the abstract name.
     pub(crate) key: Vec<u8>,
+    /// The number of the path's inode, which a rename keeps.
+    pub(crate) file: Option<u64>,
 }
 
 impl UnixName {

@@ -95,11 +95,15 @@ impl Call<'_, '_> {
 
     fn unix_name(&mut self, bytes: &[u8]) -> Result<Address, Failure> {
         if *bytes.first().ok_or(Errno::EINVAL)? == 0 {
-            return Ok(Address::Unix(UnixName { written: bytes.to_vec(), key: bytes.to_vec() }));
+            return Ok(Address::Unix(UnixName {
+                written: bytes.to_vec(),
+                key: bytes.to_vec(),
+                file: None,
+            }));
         }
         let written = bytes.split(|byte| *byte == 0).next().unwrap_or_default().to_vec();
         let key = self.resolve(HERE, path_of(&written))?.seen.into_os_string().into_vec();
-        Ok(Address::Unix(UnixName { written, key }))
+        Ok(Address::Unix(UnixName { written, key, file: None }))
     }
 
     /// Writes as much of a result as fits into a buffer, and its whole length to the buffer's length.

@@ -144,7 +144,7 @@ impl Call<'_, '_> {
     /// Gives the holder of a lock its virtual id.
     fn find_lock(&mut self, lock: u64) -> Served {
         let result = self.run()?;
-        let holder = lock + offset_of!(libc::flock, l_pid) as u64;
+        let holder = lock.saturating_add(offset_of!(libc::flock, l_pid) as u64);
         let kind = self.memory.read_u32(lock)? as i16;
         let real = self.memory.read_u32(holder)?.cast_signed();
         if result == 0 && c_int::from(kind) != libc::F_UNLCK && real > 0 {

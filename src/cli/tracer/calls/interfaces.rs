@@ -175,7 +175,7 @@ impl Call<'_, '_> {
     fn list_interfaces(&mut self, list: u64) -> Served {
         let mut bytes: Vec<u8> =
             INTERFACES.iter().filter_map(|it| it.answer(libc::SIOCGIFADDR)).flatten().collect();
-        let buffer = self.memory.read_word(list + 8)?;
+        let buffer = self.memory.read_word(list.saturating_add(8))?;
         if buffer != 0 {
             bytes.truncate(self.memory.read_u32(list)? as usize / REQUEST_BYTES * REQUEST_BYTES);
             self.memory.write(buffer, &bytes)?;

@@ -82,6 +82,9 @@ impl Call<'_, '_> {
         };
 
         let seen = normalize(&absolute);
+        if seen.to_str().is_none() && seen.starts_with(self.files.paths.data()) {
+            self.refuse("names of files that are not UTF-8", Errno::EILSEQ)?;
+        }
         let moved = self.supplied(&seen)?.or_else(|| self.files.paths.moved(&seen));
         let moved = moved.or_else(|| self.leaves_private_folder(&absolute).then(|| seen.clone()));
         Ok(match moved.filter(|real| *real != normalize(&direct) || written.is_absolute()) {

@@ -6,7 +6,7 @@
 //!   simulated   the inode's number, the times, the owner, the order of a directory, the free space
 //! ```
 
-use super::{locations::PathArgument, prelude::*};
+use super::{locations::PathArgument, prelude::*, supplied::PROC_PREFIX};
 use crate::{
     base::order::Order as _,
     cli::tracer::{
@@ -115,7 +115,11 @@ impl Call<'_, '_> {
             Some(path) => self.locate(path)?.real,
             None => link(self.memory.0, self.arguments[0] as RawFd),
         };
-        let is_proc = rustix::fs::statfs(real)?.f_type as u64 == PROC;
+        let supplied = self.files.hidden_path(PROC_PREFIX);
+        let target = fs::read_link(&real).unwrap_or_else(|_| real.clone());
+        let is_supplied =
+            target.as_os_str().as_bytes().starts_with(supplied.as_os_str().as_bytes());
+        let is_proc = rustix::fs::statfs(real)?.f_type as u64 == PROC || is_supplied;
         let (all, free) = (FILE_SYSTEM_BLOCKS, FILE_SYSTEM_BLOCKS / 2);
         let kind = if is_proc { PROC } else { EXT4 };
         // The counts of blocks and inodes are followed by an id, the longest name and the fragment's size.
@@ -231,12 +235,14 @@ impl Call<'_, '_> {
         let now = self.time_of_day();
         let time = match self.number {
             _ if times == 0 => now,
-            libc::SYS_utime => Duration::from_secs(self.memory.read_word(times + 8)?),
-            libc::SYS_utimes => self.memory.read_time(times + 16, Fraction::Micros)?,
-            _ => match self.memory.read_word(times + 24)?.cast_signed() {
+            libc::SYS_utime => Duration::from_secs(self.memory.read_word(times.saturating_add(8))?),
+            libc::SYS_utimes => {
+                self.memory.read_time(times.saturating_add(16), Fraction::Micros)?
+            }
+            _ => match self.memory.read_word(times.saturating_add(24))?.cast_signed() {
                 libc::UTIME_OMIT => return DONE,
                 libc::UTIME_NOW => now,
-                _ => self.memory.read_time(times + 16, Fraction::Nanos)?,
+                _ => self.memory.read_time(times.saturating_add(16), Fraction::Nanos)?,
             },
         };
         self.files.inodes.note_change(key, time);

@@ -7,13 +7,16 @@
 
 use super::{
     locations::{Location, PathArgument},
+    polling::events_of,
     prelude::*,
 };
 use crate::{
     cli::tracer::{descriptors::link, inodes::FileKey},
     engine::api::tracer::{FileCall, KernelModel},
 };
+use rustix::event::PollFlags;
 use std::{
+    io::ErrorKind,
     os::{
         fd::RawFd,
         unix::{ffi::OsStrExt as _, fs::FileTypeExt as _},
@@ -33,6 +36,9 @@ fn check_access(location: &Location) -> Result<(), Failure> {
 
 impl Call<'_, '_> {
     pub(super) fn open(&mut self, path: PathArgument, flags: c_int) -> Served {
+        if let Some(descriptor) = self.pending.opened {
+            return self.await_writer(descriptor, flags);
+        }
         let mut location = self.locate(path)?;
         let changes = flags & (libc::O_CREAT | libc::O_TRUNC) != 0;
         let is_random = RANDOM_DEVICES.iter().any(|device| location.seen == Path::new(device));
@@ -72,7 +78,7 @@ impl Call<'_, '_> {
 
     /// `name` is the new file's in the folder, if it is traced.
     fn create_file(&mut self, location: &Location, name: Option<String>) -> Served {
-        if let Some(name) = name {
+        if let Some(name) = name.clone() {
             check_access(location)?;
             self.files.folder.trace_maps_before_change(self.disk)?;
             self.record(FileCall::Create(name))?;
@@ -81,6 +87,8 @@ impl Call<'_, '_> {
         if result >= 0 {
             let key = FileKey::of(&link(self.memory.0, result as RawFd).metadata()?);
             self.note_new_entry(key, &location.real);
+        } else if let Some(name) = name {
+            self.record(FileCall::Remove(name))?;
         }
         value(result)
     }
@@ -91,8 +99,7 @@ impl Call<'_, '_> {
         self.files.inodes.note_entry_change(path, time);
     }
 
-    /// Opens a named pipe without blocking in Linux. A reader does not wait for a writer here, but in
-    /// its first read.
+    /// Opens a named pipe without blocking in Linux.
     fn open_pipe(&mut self, location: &Location, path: PathArgument, flags: c_int) -> Served {
         let mut arguments = self.redirect(&[location])?;
         let mut number = self.number;
@@ -105,14 +112,38 @@ impl Call<'_, '_> {
         if blocks && result == -(Errno::ENXIO as i64) {
             return self.retry_later(None);
         }
-        if blocks && result >= 0 {
-            self.run_other(
-                libc::SYS_fcntl,
-                [result as u64, libc::F_SETFL as u64, flags as u64, 0, 0, 0],
-            )?;
-        }
         self.wake_io();
-        value(result)
+        let Some(descriptor) = u64::try_from(result).ok().filter(|_| blocks) else {
+            return value(result);
+        };
+        // A pipe without a name, as behind `/dev/stdin`, opens at once.
+        if flags & libc::O_ACCMODE == libc::O_RDONLY && self.target(descriptor)?.is_absolute() {
+            self.pending.opened = Some(descriptor);
+            return self.await_writer(descriptor, flags);
+        }
+        self.finish_opening(descriptor, flags)
+    }
+
+    fn await_writer(&mut self, descriptor: u64, flags: c_int) -> Served {
+        let copy = self.copy_of(descriptor)?;
+        // A read of an empty pipe returns 0 only without a writer.
+        if !events_of(&copy, PollFlags::IN)?.is_empty()
+            || rustix::io::read(&copy, &mut [0]) != Ok(0)
+        {
+            return self.finish_opening(descriptor, flags);
+        }
+        let waited = self.retry_later(None);
+        if !matches!(waited, Err(Failure::Parked)) {
+            self.forget(descriptor as RawFd, descriptor as RawFd);
+            self.run_other(libc::SYS_close, [descriptor, 0, 0, 0, 0, 0])?;
+        }
+        waited
+    }
+
+    /// Makes the descriptor of a named pipe block, as the program has asked.
+    fn finish_opening(&mut self, descriptor: u64, flags: c_int) -> Served {
+        self.run_other(libc::SYS_fcntl, [descriptor, libc::F_SETFL as u64, flags as u64, 0, 0, 0])?;
+        value(descriptor)
     }
 
     pub(super) fn make_directory(&mut self, path: PathArgument) -> Served {
@@ -141,8 +172,9 @@ impl Call<'_, '_> {
 
     /// Returns the name in the folder that creating `target` would add.
     fn new_name(&self, target: &Path) -> Option<String> {
-        let is_new =
-            || target.symlink_metadata().is_err() && target.parent().is_some_and(Path::is_dir);
+        let is_missing =
+            || target.symlink_metadata().is_err_and(|it| it.kind() == ErrorKind::NotFound);
+        let is_new = || is_missing() && target.parent().is_some_and(Path::is_dir);
         self.files.folder.name_of(target).filter(|_| is_new())
     }
 

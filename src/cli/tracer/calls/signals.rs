@@ -76,10 +76,11 @@ impl Call<'_, '_> {
     }
 
     fn read_origin(&self, info: u64) -> Result<Origin, Errno> {
+        let bytes = self.memory.read(info, size_of::<SignalInfo>())?;
         Ok(Origin {
-            code: self.memory.read_u32(info + field::CODE as u64)?.cast_signed(),
-            sender: self.memory.read_u32(info + field::SENDER as u64)?.cast_signed(),
-            value: self.memory.read_word(info + field::VALUE as u64)?,
+            code: u32_at(&bytes, field::CODE).cast_signed(),
+            sender: u32_at(&bytes, field::SENDER).cast_signed(),
+            value: words_of(&bytes[field::VALUE..])[0],
         })
     }
 

@@ -21,7 +21,10 @@ use crate::{
     },
     kernel::{
         Error,
-        sockets::{Family, SocketId, Transport, address::Address},
+        sockets::{
+            Family, SocketId, Transport,
+            address::{Address, UnixName},
+        },
     },
 };
 use rustix::{
@@ -113,18 +116,18 @@ impl Call<'_, '_> {
         if family == Family::Route {
             return DONE;
         }
-        let address = self.read_address(family, address, length)?;
-        if let Address::Unix(name) = &address
+        let mut address = self.read_address(family, address, length)?;
+        if let Address::Unix(name) = &mut address
             && !name.is_abstract()
         {
-            self.create_socket_file(path_of(&name.key))?;
+            name.file = Some(self.create_socket_file(path_of(&name.key))?);
         }
         self.machine.kernel.sockets.bind(socket, address)?;
         DONE
     }
 
-    /// Creates a file for `stat`, `chmod` and `unlink`. Nothing real listens on it.
-    fn create_socket_file(&mut self, seen: &Path) -> Result<(), Failure> {
+    /// Creates a file for `stat`, `chmod` and `unlink`. Nothing real listens on it. Returns its number.
+    fn create_socket_file(&mut self, seen: &Path) -> Result<u64, Failure> {
         let mut real = self.resolve(HERE, seen)?.real;
         if real.symlink_metadata().is_ok() {
             return Err(Errno::EADDRINUSE.into());
@@ -134,8 +137,9 @@ impl Call<'_, '_> {
             real = self.files.paths.add_socket(seen)?;
         }
         mknodat(CWD, &real, FileType::Socket, Mode::from_raw_mode(0o755), 0)?;
-        self.files.note_creation(FileKey::of(&real.metadata()?), self.time_of_day());
-        Ok(())
+        let key = FileKey::of(&real.metadata()?);
+        self.files.note_creation(key, self.time_of_day());
+        Ok(self.files.inodes.number(key))
     }
 
     pub(super) fn listen(&mut self, descriptor: u64) -> Served {
@@ -161,11 +165,11 @@ impl Call<'_, '_> {
             self.machine.kernel.sockets.disconnect(socket);
             return DONE;
         }
-        let address = self.read_address(family, address, length)?;
-        if let Address::Unix(name) = &address
+        let mut address = self.read_address(family, address, length)?;
+        if let Address::Unix(name) = &mut address
             && !name.is_abstract()
         {
-            self.check_socket_file(&address, path_of(&name.key))?;
+            name.file = Some(self.find_socket_file(name)?);
         }
         if self.machine.kernel.sockets.has_failed(socket) {
             self.renew_channel(descriptor, socket)?;
@@ -201,15 +205,17 @@ impl Call<'_, '_> {
         }
     }
 
-    fn check_socket_file(&mut self, address: &Address, seen: &Path) -> Result<(), Failure> {
+    /// Returns the number of the file at a path.
+    fn find_socket_file(&mut self, name: &UnixName) -> Result<u64, Failure> {
+        let seen = path_of(&name.key);
         if OPTIONAL_SERVICES.iter().any(|service| seen.starts_with(service)) {
             return Err(Errno::ENOENT.into());
         }
         let found = self.resolve(HERE, seen)?.real.metadata();
         if found.is_err() {
-            self.refusals.note_unreached(address);
+            self.refusals.note_unreached(&Address::Unix(name.clone()));
         }
-        Ok(found.map(drop).map_err(for_program)?)
+        Ok(self.files.inodes.number(FileKey::of(&found.map_err(for_program)?)))
     }
 
     /// Replaces the channel of a socket that tries again after a refusal, because one cannot stop being

@@ -11,6 +11,7 @@ use super::{
     system::{HOST_NAME, MEMORY_BYTES, PROCESSORS},
 };
 use crate::{
+    base::digest::digest,
     cli::tracer::{
         inodes::FileKey,
         layout::STACK_TOP,
@@ -18,7 +19,7 @@ use crate::{
         vdso::PAGES,
     },
     kernel::{
-        clock::{EPOCH, MONOTONIC_ORIGIN},
+        clock::{ClockKind, EPOCH},
         processes::USER,
         sockets::address::NODE_ADDRESS,
     },
@@ -31,12 +32,11 @@ use std::{
 };
 
 /// The entries of a process that are the same in every run.
-const STEADY_PROCESS_ENTRIES: [&str; 15] = [
+const STEADY_PROCESS_ENTRIES: [&str; 14] = [
     "exe",
     "cwd",
     "root",
     "fd",
-    "fdinfo",
     "cmdline",
     "environ",
     "comm",
@@ -55,6 +55,8 @@ const STEADY_PATHS: [&str; 5] = [
     "/proc/version",
     "/sys/kernel/mm/transparent_hugepage",
 ];
+/// The start of the real name of each supplied file of `/proc`.
+pub(super) const PROC_PREFIX: &str = "_proc_";
 /// Every process reports this size, in pages.
 const PROCESS_PAGES: u64 = 8192;
 
@@ -168,11 +170,14 @@ impl Call<'_, '_> {
             )
         };
         match path {
-            "/proc/uptime" => {
-                Some(format!("{}.00 0.00\n", (MONOTONIC_ORIGIN + self.machine.now()).as_secs()))
+            "/proc/uptime" => Some(format!(
+                "{}.00 0.00\n",
+                self.machine.kernel.clock.read(ClockKind::Monotonic).as_secs()
+            )),
+            // Some engines trust their unsynced data for as long as this stays the same.
+            "/proc/sys/kernel/random/boot_id" => {
+                Some(uuid(digest(&self.machine.kernel.clock.powered_on_at().as_secs()).fold.end()))
             }
-            // The first process has another id in each boot.
-            "/proc/sys/kernel/random/boot_id" => Some(uuid(self.machine.root.0 as u128)),
             "/proc/sys/kernel/random/uuid" => {
                 let bytes = self.machine.kernel.random_bytes(16).try_into().ok()?;
                 Some(uuid(u128::from_le_bytes(bytes)))
@@ -203,7 +208,7 @@ impl Call<'_, '_> {
             }
             _ => return Err(Errno::ENOENT.into()),
         };
-        let file = self.files.hidden_path("process");
+        let file = self.files.hidden_path(&format!("{PROC_PREFIX}process"));
         self.supply(&file, &content)?;
         Ok(Some(file))
     }
@@ -290,7 +295,7 @@ impl Call<'_, '_> {
         let Some(number) = number(name).filter(|_| directory.starts_with("/proc")) else {
             return Some(name.to_owned());
         };
-        if directory.ends_with("fd") || directory.ends_with("fdinfo") {
+        if directory.ends_with("fd") {
             return (number < *crate::cli::tracer::launch::FIRST_HIDDEN).then(|| name.to_owned());
         }
         let id = self.machine.virtual_id(Pid::from_raw(number))?;

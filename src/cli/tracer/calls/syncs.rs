@@ -9,16 +9,26 @@
 
 use super::prelude::*;
 use crate::{
-    cli::tracer::{Halt, memory::PAGE_BYTES},
-    engine::api::tracer::FileCall,
+    cli::tracer::{Halt, descriptors::Description, inodes::FileKey, memory::PAGE_BYTES},
+    engine::api::tracer::{FileCall, KernelModel},
 };
-use std::{ops::Range, path::Path};
+use std::{ops::Range, os::fd::RawFd, path::Path};
 
 impl Call<'_, '_> {
+    /// Version 6 also counts the syncs that Linux would ignore.
+    fn checks_syncs(&self) -> bool {
+        self.machine.model != KernelModel::Version6
+    }
+
     pub(super) fn sync(&mut self, descriptor: u64) -> Served {
         let target = self.target(descriptor)?;
         if !target.is_absolute() {
             return Err(Errno::EINVAL.into());
+        }
+        if self.checks_syncs()
+            && Description::of(self.memory.0, descriptor as RawFd)?.flags & libc::O_PATH != 0
+        {
+            return Err(Errno::EBADF.into());
         }
         self.files.folder.trace_maps(self.disk)?;
         if let Some((path, _)) = self.files.folder.traced_file(&target) {
@@ -40,7 +50,10 @@ impl Call<'_, '_> {
         for map in self.memory.maps()?.iter().filter(|map| map.is_shared()) {
             let start = addresses.start.max(map.addresses.start);
             let end = addresses.end.min(map.addresses.end);
-            if end <= start {
+            let key = FileKey { device: map.device, inode: map.inode };
+            if end <= start
+                || self.checks_syncs() && self.machine.read_only_maps.get(&key) == Some(&true)
+            {
                 continue;
             }
             match self.files.folder.traced_file(&map.name) {
@@ -55,6 +68,13 @@ impl Call<'_, '_> {
     }
 
     pub(super) fn sync_all(&mut self) -> Served {
+        // The folder and its parent are a file system of their own.
+        if self.number == libc::SYS_syncfs && self.checks_syncs() {
+            let target = self.target(self.arguments[0])?;
+            if self.files.folder.root().parent().is_none_or(|home| !target.starts_with(home)) {
+                return DONE;
+            }
+        }
         self.files.folder.trace_maps(self.disk)?;
         match self.record(FileCall::SyncAll) {
             // Only `syncfs` reports an error.

@@ -5,7 +5,7 @@
 //! ```
 
 use super::prelude::*;
-use crate::kernel::clock::MONOTONIC_ORIGIN;
+use crate::kernel::clock::ClockKind;
 use std::mem::offset_of;
 
 pub(super) const HOST_NAME: &str = "splitbrain";
@@ -22,13 +22,14 @@ impl Call<'_, '_> {
     pub(super) fn system_call(&mut self) -> Served {
         use libc::*;
         let [first, second, third, ..] = self.arguments;
-        let uptime = self.machine.now();
+        let uptime = self.machine.kernel.clock.read(ClockKind::Monotonic);
+        let used = self.machine.kernel.clock.read(ClockKind::Processor);
         match self.number {
             SYS_getrandom => return self.fill_randomly(&Buffers::one(first, second)),
             SYS_uname => self.memory.write(first, &system_name())?,
             SYS_sysinfo => {
                 let info = structure!(sysinfo {
-                    uptime: (MONOTONIC_ORIGIN + uptime).as_secs() as i64,
+                    uptime: uptime.as_secs() as i64,
                     totalram: MEMORY_BYTES,
                     freeram: MEMORY_BYTES / 2,
                     procs: 1,
@@ -38,15 +39,15 @@ impl Call<'_, '_> {
             }
             SYS_getrusage => {
                 let usage = structure!(rusage {
-                    ru_utime.tv_sec: uptime.as_secs() as i64,
-                    ru_utime.tv_usec: uptime.subsec_micros().into(),
+                    ru_utime.tv_sec: used.as_secs() as i64,
+                    ru_utime.tv_usec: used.subsec_micros().into(),
                 });
                 self.memory.write(second, &usage)?;
             }
             SYS_times => {
                 let ticks = |time: Duration| (time.as_millis() / TICK.as_millis()) as i64;
-                self.memory.write_if_asked(first, &structure!(tms { tms_utime: ticks(uptime) }))?;
-                return value(ticks(MONOTONIC_ORIGIN + uptime));
+                self.memory.write_if_asked(first, &structure!(tms { tms_utime: ticks(used) }))?;
+                return value(ticks(uptime));
             }
             SYS_sched_getaffinity => {
                 self.memory.write_words(third, &[(1 << PROCESSORS) - 1])?;

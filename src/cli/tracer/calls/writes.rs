@@ -140,14 +140,21 @@ impl Call<'_, '_> {
 
     /// Notes a writable shared map. Stores to it make no call, so its pages are compared instead.
     pub(super) fn map(&mut self, descriptor: u64, protection: c_int, flags: c_int) -> Served {
-        let is_written = protection & libc::PROT_WRITE != 0 && flags & libc::MAP_SHARED != 0;
-        if !is_written && !self.files.has_inherited_files() {
+        let is_shared = flags & libc::MAP_SHARED != 0;
+        if !is_shared && !self.files.has_inherited_files() {
             return Ok(Reply::Pass);
         }
         let Kind::File(key) = self.kind(descriptor)? else { return Ok(Reply::Pass) };
-        if is_written {
+        if is_shared {
+            let access =
+                Description::of(self.memory.0, descriptor as RawFd)?.flags & libc::O_ACCMODE;
+            *self.machine.read_only_maps.or_insert_with(key, || true) &= access == libc::O_RDONLY;
+        }
+        if is_shared && protection & libc::PROT_WRITE != 0 {
             let target = self.target(descriptor)?;
-            self.note_write(key, &target);
+            self.files.inodes.note_change(key, self.time_of_day());
+            // Stores can follow at any time.
+            self.files.note_write(key, &target, true);
             if let Some((path, _)) = self.files.folder.traced_file(&target) {
                 self.files.folder.add_map(path);
             }

@@ -10,7 +10,6 @@ use crate::{
         Halt,
         descriptors::Descriptors,
         instructions::ARCH_SET_CPUID,
-        launch::FIRST_HIDDEN,
         layout::{self, RANDOM_BYTES},
         memory::Memory,
         tracees::{Stop, Tracee},
@@ -36,8 +35,9 @@ impl Machine {
         }
         let random = self.kernel.random_bytes(RANDOM_BYTES);
         let credentials = self.kernel.processes.get(id).clone();
+        let root = self.private_root.clone();
         let (tracee, group) = self.tracee(id);
-        let program = layout::fix(tracee, group, *FIRST_HIDDEN + 1, &credentials, &random)?;
+        let program = layout::fix(tracee, group, &root, &credentials, &random)?;
         // Where the machine cannot trap `cpuid`, only programs that use `rdrand` differ between runs.
         tracee.run(group, libc::SYS_arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0])?;
         self.process(id).program = program;

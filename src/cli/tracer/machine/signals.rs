@@ -154,8 +154,7 @@ impl Machine {
         let Some(pid) = self.processes.get(&process).map(|process| process.pid) else {
             return Ok(());
         };
-        // No process is stopped, so SIGCONT has nothing to do.
-        if [0, libc::SIGCONT].contains(&signal) {
+        if signal == 0 {
             return Ok(());
         }
         if signal == libc::SIGKILL {

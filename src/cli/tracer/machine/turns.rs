@@ -147,14 +147,15 @@ impl Machine {
     ) -> Result<Stop, Halt> {
         let signal = std::mem::take(&mut self.thread(id).signal);
         let (tracee, group) = self.tracee(id);
-        surroundings.alarm.watch(Some((tracee.process, tracee.thread)));
-        let resumed = linux::resume(tracee.thread, Until::Event, signal);
-        if resumed.is_ok() {
+        linux::resume(tracee.thread, Until::Event, signal)?;
+        let stop = loop {
+            surroundings.alarm.watch(Some((tracee.process, tracee.thread)));
             group.await_any();
-        }
-        surroundings.alarm.watch(None);
-        resumed?;
-        let stop = group.wait_for(tracee.thread)?;
+            surroundings.alarm.watch(None);
+            if let Some(stop) = group.take_next(tracee.thread)? {
+                break stop;
+            }
+        };
         self.note_stop(id, stop)
     }
 

@@ -34,11 +34,13 @@ pub(super) struct Driver<'r> {
     pub(super) unmodelled: Option<String>,
     /// Whether a value was damaged. It may have had line breaks, so later answers cannot be matched.
     has_garbage: bool,
+    /// Whether the engine was closed cleanly, so that no crash precedes the next boot.
+    has_closed: bool,
 }
 
 impl<'r> Driver<'r> {
     pub(super) fn new(run: &'r mut TracedRun) -> Self {
-        Self { run, has_ended: false, unmodelled: None, has_garbage: false }
+        Self { run, has_ended: false, unmodelled: None, has_garbage: false, has_closed: false }
     }
 
     /// Kills the process, if there is one. Returns whether all its changes to files were traced.
@@ -159,7 +161,8 @@ impl Store<Engine> for Driver<'_> {
     fn open(&mut self, ctx: &mut Ctx<'_>) -> Result<(), String> {
         let files = ctx.read_tree();
         let model = TracedRun::draw_model(ctx);
-        self.exchange(Step::Boot(&files, model), "open", ctx).map(drop)
+        let has_lost_power = !self.has_closed && !ctx.was_killed();
+        self.exchange(Step::Boot { files: &files, model, has_lost_power }, "open", ctx).map(drop)
     }
 
     fn get(&mut self, key: u32, ctx: &mut Ctx<'_>) -> Result<Found, String> {
@@ -192,6 +195,7 @@ impl Store<Engine> for Driver<'_> {
     fn close(&mut self, ctx: &mut Ctx<'_>) -> Result<(), String> {
         self.request("close", "close", ctx)?;
         self.perform(Step::Exit, "`close`", ctx)?;
+        self.has_closed = true;
         match self.end_process(false) {
             true => Ok(()),
             false => Err(self.unmodelled.clone().unwrap_or_default()),
