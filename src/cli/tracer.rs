@@ -16,7 +16,8 @@
 //! | `tracees`, `memory`, `linux` | a stopped thread, and the calls that the tracer runs in it |
 //! | `descriptors`, `control`, `channels`, `output` | descriptors, and those that stand for the kernel's objects |
 //! | `files`, `folder`, `paths`, `inodes` | the real files, and how the program sees them |
-//! | `alarm`, `spin`, `affinity` | threads that make no call, and the core on which all run |
+//! | `alarm`, `spin` | threads that make no call |
+//! | `affinity`, `traps` | keep a stop cheap |
 //! | `run`, `refusals` | the boots of one run, and what was refused in them |
 //!
 //! A shim for the C library would be faster, but misses Go and raw system calls.
@@ -48,6 +49,7 @@ mod run;
 mod shim;
 mod spin;
 mod tracees;
+mod traps;
 mod vdso;
 
 use super::support::{

@@ -173,7 +173,7 @@ fn a_sweep_saves_a_failure_that_does_not_repeat() {
 fn a_pass_names_the_refused_calls_and_the_files_outside_the_folder() {
     let folder = with_driver("remarks", "ln -s a b; ln -s c d; echo x >/tmp/private", SAVE);
     let expected = [
-        "does not model symbolic links, and has refused the call (at most 2 times in a boot)",
+        "does not model symbolic links, and has refused the call; at most 2 times in a boot",
         "/tmp/private",
     ];
     let screen = run(&folder, 0, &[]);

@@ -99,8 +99,9 @@ static void unix_sockets(void) {
     close(server);
     SHOW(send(client, "x", 1, MSG_NOSIGNAL));
     close(listener);
+    rename("moved", strcpy(address.sun_path, "socket"));
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), (void *)&address, sizeof address));
-    SHOW(unlink("moved"));
+    SHOW(unlink("socket"));
 
     socketpair(AF_UNIX, SOCK_DGRAM, 0, ends);
     write(ends[0], "one", 3);

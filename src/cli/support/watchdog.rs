@@ -19,6 +19,8 @@ mod overflow;
 
 pub(crate) use command::{WatchdogArguments, on_hang, watch_command};
 
+pub(crate) use overflow::install_handler as install_fault_handler;
+
 use super::{
     program::is_debugging,
     stopwatch::{Processes, Stopwatch},
@@ -116,7 +118,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Watchdog {
     pub(crate) fn new(limit: Option<time::Duration>, has_detailed_workers: bool) -> Arc<Self> {
-        overflow::install_handler();
+        install_fault_handler();
         let threads = Mutex::default();
         Arc::new(Self { limit, has_detailed_workers, threads, reporter: Mutex::default() })
     }

@@ -8,13 +8,20 @@
 //! `rdrand` itself cannot be trapped, but libraries ask `cpuid` first. Some machines cannot trap that.
 
 use super::{Halt, linux, memory::Memory};
-use crate::kernel::clock::{Clock, ClockKind, READING_TIME};
+use crate::{
+    base::table::Table,
+    kernel::clock::{Clock, ClockKind, READING_TIME},
+};
 use nix::libc::user_regs_struct as Registers;
-use std::arch::x86_64::CpuidResult;
+use std::{arch::x86_64::CpuidResult, cell::RefCell};
 
 /// The request of `arch_prctl` that makes `cpuid` fault, with the argument 0.
 pub(super) const ARCH_SET_CPUID: u64 = 0x1012;
 const TICKS_PER_NANOSECOND: u64 = 2;
+
+std::thread_local! {
+    static ANSWERS: RefCell<Table<(u32, u32), CpuidResult>> = const { RefCell::new(Table::new()) };
+}
 
 /// Emulates the instruction at which a thread has faulted. Returns `false` if it is none of these.
 pub(super) fn emulate(
@@ -60,7 +67,10 @@ fn identify(leaf: u32, subleaf: u32) -> CpuidResult {
     /// Transactions abort at random.
     const TRANSACTIONS: u32 = 1 << 4 | 1 << 11;
 
-    let mut result = linux::cpuid(leaf, subleaf);
+    // The instruction is slow in a virtual machine, and faults in the tracer too.
+    let ask = || linux::cpuid(leaf, subleaf);
+    let mut result =
+        ANSWERS.with_borrow_mut(|answers| *answers.or_insert_with((leaf, subleaf), ask));
     match (leaf, subleaf) {
         (1, _) => {
             result.ebx &= !CORE_NUMBER;

@@ -4,7 +4,7 @@
 //!   ptrace with any signal · signals with a sender · the child before its `exec` · `cpuid`
 //! ```
 //!
-//! All of the tracer's unsafe code is here, apart from the machine code in `vdso`.
+//! The tracer's other unsafe code is the machine code in `vdso`, and the handler in `traps`.
 
 #![expect(unsafe_code, reason = "no library wraps these calls")]
 

@@ -24,6 +24,7 @@ use super::{
     output::Output,
     refusals::Refusals,
     tracees::{Group, Tracee},
+    traps::Traps,
     vdso::SharedPages,
 };
 use crate::{
@@ -267,6 +268,7 @@ impl Machine {
             self.kernel.scheduler.wake_io();
         }
 
+        let traps = Traps::new();
         let mut turns = 0;
         let mut patience = surroundings.limit;
         let mut interval_start = self.now();
@@ -280,6 +282,7 @@ impl Machine {
             self.expire_timers()?;
 
             if let Some(thread) = self.kernel.scheduler.next(self.now()) {
+                traps.turn_on();
                 self.take_turn(thread, surroundings)?;
                 turns += 1;
             } else if goal == Goal::Quiet && !self.kernel.scheduler.has_thread_in(Wait::Stall) {

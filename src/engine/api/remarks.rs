@@ -43,7 +43,7 @@ impl Remarks {
         let mut warnings = Vec::new();
         for (refusal, highest) in &self.refusals {
             warnings.push(format!(
-                "{refusal} (at most {} in a boot), so only the program's fallback was tested",
+                "{refusal}; at most {} in a boot, and only the program's fallback was tested",
                 plural(*highest, "time")
             ));
         }

@@ -8,10 +8,10 @@
 //! Limits: only on Unix. The process aborts, so no report is written.
 
 #[cfg(unix)]
-pub(super) use unix::install_handler;
+pub(crate) use unix::install_handler;
 
 #[cfg(not(unix))]
-pub(super) fn install_handler() {}
+pub(crate) fn install_handler() {}
 
 #[cfg(unix)]
 #[expect(unsafe_code, reason = "no safe API runs a signal handler on the alternate stack")]
@@ -30,7 +30,7 @@ mod unix {
     /// The previous action for each of [`SIGNALS`].
     static PREVIOUS: OnceLock<[libc::sigaction; 2]> = OnceLock::new();
 
-    pub(in super::super) fn install_handler() {
+    pub(crate) fn install_handler() {
         PREVIOUS.get_or_init(|| {
             // SAFETY: zeroes are a valid `sigaction`, and both pointers are valid for the call.
             SIGNALS.map(|signal| unsafe {
