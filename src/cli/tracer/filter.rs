@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   free      Linux runs it without a stop
+//!   deferred  locks and private maps: free, until a second thread starts or reads must be noticed
 //!   traced    it stops, and Linux may run it once the tracer has looked
 //!   trapped   all others. It stops with SIGSYS, and Linux never runs it
 //! ```
@@ -67,7 +68,7 @@ const TRACED: Calls = calls! {
 
 /// Their class depends on their arguments.
 const CONDITIONAL: Calls = calls! {
-    SYS_clone SYS_socketpair SYS_fcntl SYS_ioctl SYS_prctl SYS_prlimit64
+    SYS_clone SYS_socketpair SYS_fcntl SYS_ioctl SYS_prctl SYS_prlimit64 SYS_seccomp
 };
 
 /// The trapped calls that messages name. Others have only their numbers there.
@@ -77,7 +78,7 @@ const TRAPPED: Calls = calls! {
     SYS_timer_create SYS_timer_settime SYS_timer_gettime SYS_timer_delete SYS_clone3 SYS_rseq
     SYS_shmget SYS_shmat SYS_shmdt SYS_shmctl SYS_semget SYS_msgget SYS_mq_open SYS_setsid SYS_setpgid
     SYS_splice SYS_tee SYS_vmsplice SYS_openat2 SYS_getdents SYS_ptrace SYS_process_vm_readv
-    SYS_process_vm_writev SYS_seccomp SYS_personality SYS_unshare SYS_setns SYS_mount SYS_chroot
+    SYS_process_vm_writev SYS_personality SYS_unshare SYS_setns SYS_mount SYS_chroot
     SYS_userfaultfd SYS_perf_event_open SYS_bpf SYS_futex_waitv SYS_adjtimex SYS_clock_settime
     SYS_settimeofday SYS_keyctl SYS_add_key SYS_name_to_handle_at SYS_fanotify_init SYS_capset
 };
@@ -107,6 +108,8 @@ const FREE_FCNTLS: [c_int; 7] = [
     libc::F_ADD_SEALS,
     libc::F_GET_SEALS,
 ];
+/// A database makes many of these, and a single thread has no waiter to wake.
+const DEFERRED_FCNTLS: [c_int; 2] = [libc::F_SETLK, libc::F_OFD_SETLK];
 /// `F_SETOWN` and leases are missing, because they would signal any process.
 pub(super) const TRACED_FCNTLS: [c_int; 9] = [
     libc::F_DUPFD,
@@ -135,17 +138,17 @@ pub(super) fn name_of(number: c_long) -> Option<&'static str> {
     all.find(|(listed, _)| *listed == number)?.1.strip_prefix("SYS_")
 }
 
-/// The calls that a filter allows. One without rules is allowed with any arguments.
+/// The calls that a filter lists. One without rules is listed with any arguments.
 #[derive(Clone, Default)]
 struct Rules(BTreeMap<c_long, Vec<SeccompRule>>);
 
 impl Rules {
-    fn allow(&mut self, calls: Calls) {
+    fn add(&mut self, calls: Calls) {
         self.0.extend(calls.iter().map(|(number, _)| (*number, Vec::new())));
     }
 
-    /// Allows a call if each argument, by its index, has a value in the bits of a mask.
-    fn allow_if(&mut self, call: c_long, tests: &[(u8, c_int, c_int)]) -> Result<(), BackendError> {
+    /// Lists a call if each argument, by its index, has a value in the bits of a mask.
+    fn add_if(&mut self, call: c_long, tests: &[(u8, c_int, c_int)]) -> Result<(), BackendError> {
         let mut conditions = Vec::new();
         for &(argument, mask, value) in tests {
             let comparison = SeccompCmpOp::MaskedEq(mask.cast_unsigned().into());
@@ -157,50 +160,62 @@ impl Rules {
         Ok(())
     }
 
-    fn allow_values(
+    fn add_values(
         &mut self,
         call: c_long,
         argument: u8,
         values: &[c_int],
     ) -> Result<(), BackendError> {
-        values.iter().try_for_each(|value| self.allow_if(call, &[(argument, -1, *value)]))
+        values.iter().try_for_each(|value| self.add_if(call, &[(argument, -1, *value)]))
     }
 
     /// The filter kills a process that uses another ABI.
-    fn compile(self, otherwise: SeccompAction) -> Result<BpfProgram, BackendError> {
-        SeccompFilter::new(self.0, otherwise, SeccompAction::Allow, TargetArch::x86_64)?.try_into()
+    fn compile(
+        self,
+        listed: SeccompAction,
+        otherwise: SeccompAction,
+    ) -> Result<BpfProgram, BackendError> {
+        SeccompFilter::new(self.0, otherwise, listed, TargetArch::x86_64)?.try_into()
     }
 }
 
-/// Returns the filter that traces, and the one that traps. Linux takes the stricter result.
-fn compile() -> Result<[BpfProgram; 2], BackendError> {
-    let mut free = Rules::default();
-    free.allow(FREE);
-    free.allow_values(libc::SYS_fcntl, 1, &FREE_FCNTLS)?;
-    free.allow_values(libc::SYS_prctl, 0, &FREE_PRCTLS)?;
-    free.allow_values(libc::SYS_prlimit64, 0, &[0])?;
+/// Returns the filter that traces, the one that traps, and the one that traces the deferred calls.
+/// Linux takes the strictest result.
+fn compile() -> Result<[BpfProgram; 3], BackendError> {
+    let mut deferred = Rules::default();
+    deferred.add_values(libc::SYS_fcntl, 1, &DEFERRED_FCNTLS)?;
+    deferred.add_if(libc::SYS_mmap, &[(3, libc::MAP_SHARED | libc::MAP_ANONYMOUS, 0)])?;
+
+    let mut free = deferred.clone();
+    free.add(FREE);
+    free.add_values(libc::SYS_fcntl, 1, &FREE_FCNTLS)?;
+    free.add_values(libc::SYS_prctl, 0, &FREE_PRCTLS)?;
+    free.add_values(libc::SYS_prlimit64, 0, &[0])?;
     for kind in PAIR_TYPES {
-        free.allow_if(
-            libc::SYS_socketpair,
-            &[(0, -1, libc::AF_UNIX), (1, SOCKET_TYPE_MASK, kind)],
-        )?;
+        free.add_if(libc::SYS_socketpair, &[(0, -1, libc::AF_UNIX), (1, SOCKET_TYPE_MASK, kind)])?;
     }
-    free.allow_if(libc::SYS_mmap, &[(3, libc::MAP_ANONYMOUS, libc::MAP_ANONYMOUS)])?;
+    free.add_if(libc::SYS_mmap, &[(3, libc::MAP_ANONYMOUS, libc::MAP_ANONYMOUS)])?;
     // Only a change of the handler of SIGSEGV stops, because `instructions` may have to restore it.
     let (length, other) = (SeccompCmpArgLen::Dword, SeccompCmpOp::Ne);
     let is_other_signal = SeccompCondition::new(0, length, other, libc::SIGSEGV as u64)?;
     free.0.insert(libc::SYS_rt_sigaction, vec![SeccompRule::new(vec![is_other_signal])?]);
 
     let mut permitted = free.clone();
-    permitted.allow(TRACED);
-    permitted.allow_values(libc::SYS_fcntl, 1, &TRACED_FCNTLS)?;
-    permitted.allow_values(libc::SYS_ioctl, 1, &TRACED_IOCTLS)?;
-    permitted.allow_if(libc::SYS_clone, &[(0, FORBIDDEN_CLONE_FLAGS, 0)])?;
-    Ok([free.compile(SeccompAction::Trace(0))?, permitted.compile(SeccompAction::Trap)?])
+    permitted.add(TRACED);
+    permitted.add_values(libc::SYS_seccomp, 0, &[libc::SECCOMP_SET_MODE_FILTER as c_int])?;
+    permitted.add_values(libc::SYS_fcntl, 1, &TRACED_FCNTLS)?;
+    permitted.add_values(libc::SYS_ioctl, 1, &TRACED_IOCTLS)?;
+    permitted.add_if(libc::SYS_clone, &[(0, FORBIDDEN_CLONE_FLAGS, 0)])?;
+    let trace = || SeccompAction::Trace(0);
+    Ok([
+        free.compile(SeccompAction::Allow, trace())?,
+        permitted.compile(SeccompAction::Allow, SeccompAction::Trap)?,
+        deferred.compile(trace(), SeccompAction::Allow)?,
+    ])
 }
 
 /// Each filter as a `sock_fprog` for the address `SCRATCH`, followed by its instructions.
-static PROGRAMS: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
+static PROGRAMS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
     compile().expect("the filters are valid").map(|instructions| {
         let mut bytes = bytes_of(&[instructions.len() as u64, SCRATCH.start + 2 * WORD_BYTES]);
         for instruction in &instructions {
@@ -215,7 +230,20 @@ static PROGRAMS: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
 
 /// Installs the filters in the first process. Its threads and children inherit them.
 pub(super) fn install(tracee: &mut Tracee, group: &mut Group) -> Result<(), Halt> {
-    for program in &*PROGRAMS {
+    install_programs(&PROGRAMS[..2], tracee, group)
+}
+
+/// Makes the deferred calls stop. The process must have one thread, and no child.
+pub(super) fn trace_deferred_calls(tracee: &mut Tracee, group: &mut Group) -> Result<(), Halt> {
+    install_programs(&PROGRAMS[2..], tracee, group)
+}
+
+fn install_programs(
+    programs: &[Vec<u8>],
+    tracee: &mut Tracee,
+    group: &mut Group,
+) -> Result<(), Halt> {
+    for program in programs {
         tracee.memory().write(SCRATCH.start, program)?;
         let mode = libc::SECCOMP_SET_MODE_FILTER.into();
         let arguments = [mode, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, SCRATCH.start, 0, 0, 0];

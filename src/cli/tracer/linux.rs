@@ -4,7 +4,7 @@
 //!   ptrace with any signal · signals with a sender · the child before its `exec` · `cpuid`
 //! ```
 //!
-//! The tracer's other unsafe code is the machine code in `vdso`, and the handler in `traps`.
+//! The tracer's other unsafe code is in `vdso` and `traps`.
 
 #![expect(unsafe_code, reason = "no library wraps these calls")]
 

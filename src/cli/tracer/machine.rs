@@ -52,6 +52,9 @@ const SETTLING_TURNS_MAX: u32 = 20_000;
 /// While time passes, the program has its limit of processor time for each such interval.
 const PASSING_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Turning the tracer's traps on and off costs more than it saves in a step with fewer turns.
+const TURNS_WITHOUT_TRAPS: u32 = 2;
+
 /// The end of a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Goal {
@@ -187,6 +190,7 @@ pub(super) struct Machine {
     /// Whether a thread was stopped in a computation, so that the run may not repeat.
     pub(super) has_preempted: bool,
     has_root_executed: bool,
+    traces_deferred_calls: bool,
     _core: Option<Core>,
 }
 
@@ -227,6 +231,7 @@ impl Machine {
             watches_files: false,
             has_preempted: false,
             has_root_executed: false,
+            traces_deferred_calls: false,
             _core: core,
         };
         machine.begin_program(root)?;
@@ -234,6 +239,15 @@ impl Machine {
         filter::install(tracee, group)?;
         tracee.finish(0)?;
         Ok(machine)
+    }
+
+    /// Call it before the first `clone`, or at the boot. The caller stores the registers.
+    pub(super) fn trace_deferred_calls(&mut self) -> Result<(), Halt> {
+        if std::mem::replace(&mut self.traces_deferred_calls, true) {
+            return Ok(());
+        }
+        let (tracee, group) = self.tracee(self.root);
+        filter::trace_deferred_calls(tracee, group)
     }
 
     pub(super) fn thread(&mut self, id: Id) -> &mut Thread {
@@ -269,6 +283,9 @@ impl Machine {
         }
 
         let traps = Traps::new();
+        if !self.has_answered {
+            traps.turn_on();
+        }
         let mut turns = 0;
         let mut patience = surroundings.limit;
         let mut interval_start = self.now();
@@ -282,7 +299,9 @@ impl Machine {
             self.expire_timers()?;
 
             if let Some(thread) = self.kernel.scheduler.next(self.now()) {
-                traps.turn_on();
+                if TURNS_WITHOUT_TRAPS <= turns {
+                    traps.turn_on();
+                }
                 self.take_turn(thread, surroundings)?;
                 turns += 1;
             } else if goal == Goal::Quiet && !self.kernel.scheduler.has_thread_in(Wait::Stall) {

@@ -168,12 +168,16 @@ impl RunTracer {
         self.boots += 1;
         self.refusals.begin_boot();
         let kernel = Kernel::new(model, self.boots, self.history);
-        self.machine = Some(Machine::boot(
+        let machine = self.machine.insert(Machine::boot(
             invocation,
             (&files.paths.data(), files.paths.root()),
             kernel,
             model,
         )?);
+        if files.has_inherited_files() {
+            machine.trace_deferred_calls()?;
+            machine.thread(machine.root).tracee.store_registers()?;
+        }
         Ok(())
     }
 

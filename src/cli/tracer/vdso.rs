@@ -8,7 +8,7 @@
 //! The machine code is assembled with the crate, and gets its ELF headers here. One copy of the pages is
 //! enough, because one thread runs at a time.
 
-#![expect(unsafe_code, reason = "a vDSO is machine code")]
+#![expect(unsafe_code, reason = "a vDSO is machine code, and its clock is shared memory")]
 
 use super::memory::{PAGE_BYTES, bytes_of, structure};
 use crate::kernel::clock::{Clock, READING_TIME};
@@ -22,7 +22,11 @@ use std::{
         fd::{AsRawFd, RawFd},
         unix::fs::FileExt as _,
     },
-    sync::LazyLock,
+    ptr::null_mut,
+    sync::{
+        LazyLock,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -262,18 +266,43 @@ fn segment(kind: u32, flags: u32, offsets: Range<u64>) -> Vec<u8> {
 }
 
 /// The shared pages of one boot. They are no file, because the scratch folder may forbid code.
-pub(super) struct SharedPages(File);
+pub(super) struct SharedPages {
+    file: File,
+    /// The tracer's map of the clock's page.
+    clock: *mut [AtomicU64; 4],
+}
 
 impl SharedPages {
     pub(super) fn create() -> io::Result<Self> {
         let file = File::from(memfd_create("splitbrain", MemfdFlags::CLOEXEC)?);
         file.set_len(PAGES.end - PAGES.start)?;
         file.write_all_at(&IMAGE, 0)?;
-        Ok(Self(file))
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
+        let offset = (CLOCK - PAGES.start) as libc::off_t;
+        // SAFETY: a new map at an address of Linux's choice overlaps nothing.
+        let page = unsafe {
+            libc::mmap(
+                null_mut(),
+                PAGE_BYTES as usize,
+                protection,
+                libc::MAP_SHARED,
+                file.as_raw_fd(),
+                offset,
+            )
+        };
+        if page == libc::MAP_FAILED {
+            return Err(io::Error::last_os_error());
+        }
+        Ok(Self { file, clock: page.cast() })
+    }
+
+    fn words(&self) -> &[AtomicU64; 4] {
+        // SAFETY: the page is mapped until the drop, and any bytes are valid atomics.
+        unsafe { &*self.clock }
     }
 
     /// Shows the clock to the thread that runs next.
-    pub(super) fn publish(&self, clock: &Clock) -> io::Result<()> {
+    pub(super) fn publish(&self, clock: &Clock) {
         let uptime = clock.uptime();
         let times = match clock.steady_origin() {
             Some(origin) => {
@@ -281,23 +310,28 @@ impl SharedPages {
             }
             None => [uptime, Duration::ZERO, Duration::ZERO, Duration::ZERO],
         };
-        let words = times.map(|time| (time.as_nanos() as u64).to_ne_bytes());
-        self.0.write_all_at(words.as_flattened(), CLOCK - PAGES.start)
+        for (word, time) in self.words().iter().zip(times) {
+            word.store(time.as_nanos() as u64, Ordering::Relaxed);
+        }
     }
 
     /// Adds the readings that a thread has made since `publish`.
-    pub(super) fn collect(&self, clock: &mut Clock) -> io::Result<()> {
-        let mut uptime = [0; 8];
-        self.0.read_exact_at(&mut uptime, CLOCK - PAGES.start)?;
+    pub(super) fn collect(&self, clock: &mut Clock) {
+        let uptime = Duration::from_nanos(self.words()[0].load(Ordering::Relaxed));
         // A stray store of the program must not move the clock far.
-        let limit = clock.uptime() + READING_TIME * READINGS_MAX;
-        clock.advance_to(Duration::from_nanos(u64::from_ne_bytes(uptime)).min(limit));
-        Ok(())
+        clock.advance_to(uptime.min(clock.uptime() + READING_TIME * READINGS_MAX));
+    }
+}
+
+impl Drop for SharedPages {
+    fn drop(&mut self) {
+        // SAFETY: `create` has mapped the page, and no reference to it outlives `self`.
+        unsafe { libc::munmap(self.clock.cast(), PAGE_BYTES as usize) };
     }
 }
 
 impl AsRawFd for SharedPages {
     fn as_raw_fd(&self) -> RawFd {
-        self.0.as_raw_fd()
+        self.file.as_raw_fd()
     }
 }

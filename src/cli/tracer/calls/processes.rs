@@ -33,6 +33,7 @@ impl Call<'_, '_> {
         {
             return Ok(Reply::Repeat);
         }
+        self.machine.trace_deferred_calls()?;
         let (tracee, group) = self.machine.tracee(self.thread);
         if let Progress::Returned(error) = tracee.start(group, self.number, self.arguments)? {
             return value(error);

@@ -115,7 +115,7 @@ impl Machine {
 
     /// Lets a thread run until something happens that does not depend on the real clock.
     fn resume(&mut self, id: Id, surroundings: &Surroundings<'_, '_>) -> Result<Event, Halt> {
-        self.pages.publish(&self.kernel.clock)?;
+        self.pages.publish(&self.kernel.clock);
         let mut event = None;
         if std::mem::take(&mut self.thread(id).was_spinning) {
             event = self.examine(id, surroundings)?;
@@ -136,7 +136,7 @@ impl Machine {
             event = Some(Event::Stopped(self.continue_thread(id, surroundings)?));
         };
         surroundings.alarm.note_progress();
-        self.pages.collect(&mut self.kernel.clock)?;
+        self.pages.collect(&mut self.kernel.clock);
         Ok(event)
     }
 
