@@ -38,13 +38,28 @@ def main() -> None:
         os.chdir(folder)
         prepare(arguments.binaries[1])
         print(f"{'ms per seed':24}{'old':>10}{'new':>10}{'ratio':>8}")
-        for scenario, program in [(ENGINES / "power.ron", "./sqlite wal full"), ("store.ron", "python3 store.py")]:
-            sweep = ["sweep", str(scenario), "-n", str(arguments.seeds), "-j", "1", "--program", program]
+        for scenario, program in [
+            (ENGINES / "power.ron", "./sqlite wal full"),
+            ("store.ron", "python3 store.py"),
+        ]:
+            sweep = [
+                "sweep",
+                str(scenario),
+                "-n",
+                str(arguments.seeds),
+                "-j",
+                "1",
+                "--program",
+                program,
+            ]
             rounds = [
                 [processor_seconds([str(binary), *sweep], 0) for binary in arguments.binaries]
                 for _ in range(arguments.rounds)
             ]
-            old, new = (1000 * statistics.median(times) / arguments.seeds for times in zip(*rounds, strict=True))
+            old, new = (
+                1000 * statistics.median(times) / arguments.seeds
+                for times in zip(*rounds, strict=True)
+            )
             ratio = statistics.median(after / before for before, after in rounds)
             print(f"{program:24}{old:10.1f}{new:10.1f}{ratio:8.2f}", flush=True)
 

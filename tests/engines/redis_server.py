@@ -6,7 +6,16 @@ import subprocess
 import sys
 import time
 
-options = ["--dir", os.environ["SPLITBRAIN_DATA"], "--appendonly", "yes", "--appendfsync", sys.argv[1], "--save", ""]
+options = [
+    "--dir",
+    os.environ["SPLITBRAIN_DATA"],
+    "--appendonly",
+    "yes",
+    "--appendfsync",
+    sys.argv[1],
+    "--save",
+    "",
+]
 server = subprocess.Popen(["redis-server", *options], stdout=sys.stderr)
 
 
