@@ -84,6 +84,10 @@ def tests(executables: dict[str, str]) -> list[str]:
     return found
 
 
+def is_for_release(name: str) -> bool:
+    return bool(matching([name], [pattern for row in rows(RELEASE_TABLE) for pattern in row]))
+
+
 def suites(names: Sequence[str]) -> dict[str, list[str]]:
     """Divides these tests and the scripts between `long` and `release`."""
     patterns = [pattern for row in rows(RELEASE_TABLE) for pattern in row]

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import IO
 
-from catalog import TARGET, program_of
+from catalog import TARGET, is_for_release, program_of
 
 # A job that runs for longer is assumed not to end. The installations have three release builds.
 SECONDS_MAX = {"long": 900, "release": 4 * 3600}
@@ -54,6 +54,14 @@ class Job:
         cargo = ["cargo", "test", "--locked", "--profile", "optimized", target, "--"]
         harness = [executable] if executable else cargo
         return [*command, *harness, "--include-ignored", "--exact", path]
+
+    def repetition(self) -> list[str]:
+        """Returns the command for a person. Only `.ci/run` builds what a test of pytest needs."""
+        if program_of(self.test) != "server":
+            return self.command()
+        if self.first_seed is not None:
+            return [".ci/run", "long", f"{self.test}@{self.first_seed}"]
+        return [".ci/run", "release" if is_for_release(self.test) else "long", self.test]
 
     def can_run_beside(self, others: Collection["Job"]) -> bool:
         for other in others:
@@ -104,6 +112,8 @@ def in_order(jobs: Sequence[Job]) -> Source:
 class Runner:
     executables: dict[str, str]
     seconds_max: float
+    # The measurements and benchmarks of `release` print their results.
+    shows_passes: bool = False
     workers: int = os.cpu_count() or 1
 
     def run(self, source: Source) -> Iterator[Outcome]:
@@ -141,10 +151,11 @@ class Runner:
     def finish(self, process: Process, status: int, cpu_seconds: float) -> Outcome:
         process.child.returncode = os.waitstatus_to_exitcode(status)
         with process.output as output:
+            if status != 0 or self.shows_passes:
+                output.seek(0)
+                print(output.read().decode(errors="replace"))
             if status == 0:
                 print(f"ok {cpu_seconds:7.1f} s  {process.job}", flush=True)
             else:
-                output.seek(0)
-                print(output.read().decode(errors="replace"))
-                print(f"FAILED {shlex.join(process.job.command())}\n", flush=True)
+                print(f"FAILED {shlex.join(process.job.repetition())}\n", flush=True)
         return Outcome(process.job, status == 0, time.monotonic() - process.start, cpu_seconds)

@@ -20,7 +20,9 @@ from jobs import SECONDS_MAX, Job, Outcome, Runner, in_order
 LONG_MINUTES = 40
 NEW_SEEDS_MINUTES_MIN = 5
 
-NO_MATCH = "these filters match no test of this command"
+NO_MATCH = """\
+these filters match no test of this command. The other command may have the test; a name starts
+with its program, as in patterns/raft::, and `.ci/run --help` has more examples"""
 
 
 def git(*arguments: str) -> str:
@@ -39,7 +41,7 @@ def summarize(outcomes: Sequence[Outcome]) -> bool:
         print(f"{outcome.cpu_seconds:10.1f} s  {outcome.job}")
     failed = [outcome.job for outcome in outcomes if not outcome.has_passed]
     for job in failed:
-        print(f"FAILED {shlex.join(job.command())}")
+        print(f"FAILED {shlex.join(job.repetition())}")
     print(f"{len(outcomes) - len(failed)} passed, {len(failed)} failed")
     return not failed
 
@@ -51,12 +53,20 @@ def long_minutes(filters: Sequence[str]) -> int:
     return int(text)
 
 
+def seeded_job(name: str, tests: Sequence[str]) -> Job | None:
+    """Returns the job that a filter such as `patterns/raft::a@7` names."""
+    test, _, seed = name.rpartition("@")
+    is_known = test in tests or soak.is_pytest_case(test)
+    return Job(test, int(seed)) if is_known and seed.isdecimal() else None
+
+
 def long(filters: Sequence[str], executables: dict[str, str]) -> bool:
     """Runs the tests on their fixed seeds, then the regressions, and then the soak."""
     deadline = time.monotonic() + 60 * long_minutes(filters)
     tests = catalog.tests(executables)
     fixed = {name: Job(name) for name in catalog.suites(tests)["long"]}
     fixed |= {f"regressions/{job.test}@{job.first_seed}": job for job in soak.regressions(tests)}
+    fixed |= {name: job for name in filters if (job := seeded_job(name, tests))}
     groups = soak.groups(tests)
     soaked = [f"seeds/{test}" for group in groups.values() for test in group.tests]
     # New seeds take minutes, so only a filter that asks for them selects them.
@@ -78,36 +88,44 @@ def long(filters: Sequence[str], executables: dict[str, str]) -> bool:
             state.record(outcome)
             outcomes.append(outcome)
         if state.failed:
-            print(f"\n{soak.FAILURES} now lists the failures of new seeds.")
+            print(f"\n{soak.FAILURES} now lists the failures of new seeds:")
+            for outcome in outcomes:
+                if outcome.job.first_seed is not None and not outcome.has_passed:
+                    print(outcome.job.test, outcome.job.first_seed)
     return summarize(outcomes)
 
 
 def digest_of_checkout() -> str:
-    digest = hashlib.sha256()
+    """Covers all that decides a test's result. The installations use the commit, not the files."""
+    variables = sorted(it for it in os.environ.items() if it[0].startswith("SPLITBRAIN_"))
+    compiler = subprocess.check_output(["rustc", "--version"], text=True)
+    digest = hashlib.sha256(repr([git("rev-parse", "HEAD^{tree}"), compiler, variables]).encode())
     names = git("ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
     for path in filter(Path.is_file, map(Path, sorted(names))):
         digest.update(bytes(path) + hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()[:16]
 
 
-def release(filters: Sequence[str], executables: dict[str, str]) -> bool:
-    """Runs the tests that have not yet passed on the same files."""
+def release(filters: Sequence[str], executables: dict[str, str], built_from: str = "") -> bool:
+    """Runs the tests that have not yet passed on the files with the digest `built_from`."""
+    built_from = built_from or digest_of_checkout()
     names = catalog.suites(catalog.tests(executables))["release"]
     require_matches(names, filters, NO_MATCH)
     chosen = selected(names, filters)
 
-    progress = TARGET / "release-progress" / digest_of_checkout()
+    progress = TARGET / "release-progress" / built_from
     progress.parent.mkdir(parents=True, exist_ok=True)
     progress.touch()
     passed = dict(line.split() for line in progress.read_text().splitlines())
     outcomes = [Outcome(Job(it), True, 0, float(passed[it])) for it in chosen if it in passed]
     if outcomes:
-        print(f"{len(outcomes)} tests have passed already. To repeat them, remove {progress}")
+        print(f"Passed already: {len(outcomes)}. To repeat those tests, remove {progress}")
 
     pending = [Job(name) for name in names if name in chosen and name not in passed]
-    for outcome in Runner(executables, SECONDS_MAX["release"]).run(in_order(pending)):
+    runner = Runner(executables, SECONDS_MAX["release"], shows_passes=True)
+    for outcome in runner.run(in_order(pending)):
         outcomes.append(outcome)
-        if outcome.has_passed:
+        if outcome.has_passed and digest_of_checkout() == built_from:
             with progress.open("a") as file:
                 print(outcome.job.test, outcome.cpu_seconds, file=file)
     return summarize(outcomes)
@@ -140,7 +158,8 @@ def dispatch(arguments: Sequence[str]) -> bool:
         case ["long", *filters]:
             return long(filters, catalog.build("optimized"))
         case ["release", *filters]:
-            return release(filters, catalog.build("optimized"))
+            built_from = digest_of_checkout()
+            return release(filters, catalog.build("optimized"), built_from)
         case ["interpreted"]:
             return run_interpreted(catalog.build("dev")["command"])
         case ["tables"]:

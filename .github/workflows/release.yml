@@ -3,7 +3,7 @@
 #
 #   tag v* ──▶ build (each platform) ──▶ publish: a release with the archives and wheels
 #          ├─▶ site: the book and the playground ──▶ GitHub Pages
-#          └─▶ checks: `.ci/run long` and `.ci/run release`; nothing is published unless they pass
+#          └─▶ checks: `.ci/run`, `long` and `release`; nothing is published unless they pass
 #
 # A manual run builds and checks everything, and publishes nothing. Nothing is uploaded to a package registry.
 name: release
@@ -21,6 +21,9 @@ defaults:
     shell: bash
 
 jobs:
+  short:
+    uses: ./.github/workflows/checks.yml
+
   checks:
     strategy:
       fail-fast: false
@@ -84,7 +87,7 @@ jobs:
 
   publish:
     if: github.ref_type == 'tag'
-    needs: [build, checks]
+    needs: [build, short, checks]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -117,7 +120,7 @@ jobs:
 
   pages:
     if: github.ref_type == 'tag'
-    needs: [build, checks, site]
+    needs: [build, short, checks, site]
     runs-on: ubuntu-24.04
     permissions:
       pages: write

@@ -78,6 +78,14 @@ class Commands(unittest.TestCase):
         self.patch(main, "digest_of_checkout", lambda: "edited")
         self.assertEqual(self.call(main.release), {"lib/b::one", "lib/b::two"})
 
+    def test_a_pass_of_a_build_from_other_files_is_not_kept(self) -> None:
+        for _ in range(2):
+            ran = self.call(lambda filters, programs: main.release(filters, programs, "older"))
+            self.assertEqual(ran, {"lib/b::one", "lib/b::two"})
+
+    def test_a_filter_can_name_any_seed_of_a_test(self) -> None:
+        self.assertEqual(self.call(main.long, "lib/a::one@5"), {"lib/a::one from seed 5"})
+
     def test_a_stale_row_of_release_is_an_error(self) -> None:
         self.use_table(catalog, "RELEASE_TABLE", "lib/b:: lib/renamed::")
         self.assertRaisesRegex(CheckError, "lib/renamed::", main.check_tables, {})
