@@ -1,4 +1,6 @@
 //! Drives the kernel as a tracer would, with scripted threads instead of programs.
+//!
+//! These tests need no tracer, so they run on every platform.
 
 use super::{
     clock::ClockKind,

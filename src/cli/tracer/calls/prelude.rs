@@ -1,4 +1,6 @@
 //! What the handlers of most calls use.
+//!
+//! Each family of calls imports all of it, and names only its other dependencies itself.
 
 pub(super) use super::{Call, DONE, Failure, Reply, Served, for_program, value};
 pub(super) use crate::{
