@@ -196,7 +196,8 @@ fn compile() -> Result<[BpfProgram; 3], BackendError> {
     }
     free.add_if(libc::SYS_mmap, &[(3, libc::MAP_ANONYMOUS, libc::MAP_ANONYMOUS)])?;
     // Only a change of the handler of SIGSEGV stops, because `instructions` may have to restore it.
-    let (length, other) = (SeccompCmpArgLen::Dword, SeccompCmpOp::Ne);
+    let length = SeccompCmpArgLen::Dword;
+    let other = SeccompCmpOp::Ne;
     let is_other_signal = SeccompCondition::new(0, length, other, libc::SIGSEGV as u64)?;
     free.0.insert(libc::SYS_rt_sigaction, vec![SeccompRule::new(vec![is_other_signal])?]);
 

@@ -70,7 +70,8 @@ impl Call<'_, '_> {
         let (user, group) = self.owner();
         let inode = self.files.inodes.number(FileKey::of(metadata));
         let time = self.files.inodes.modified(metadata);
-        let (seconds, nanos) = (time.as_secs() as i64, time.subsec_nanos());
+        let seconds = time.as_secs() as i64;
+        let nanos = time.subsec_nanos();
         let size = match metadata.file_type() {
             kind if kind.is_file() || kind.is_symlink() => metadata.len(),
             kind if kind.is_dir() => PAGE_BYTES,
@@ -120,7 +121,8 @@ impl Call<'_, '_> {
         let is_supplied =
             target.as_os_str().as_bytes().starts_with(supplied.as_os_str().as_bytes());
         let is_proc = rustix::fs::statfs(real)?.f_type as u64 == PROC || is_supplied;
-        let (all, free) = (FILE_SYSTEM_BLOCKS, FILE_SYSTEM_BLOCKS / 2);
+        let all = FILE_SYSTEM_BLOCKS;
+        let free = FILE_SYSTEM_BLOCKS / 2;
         let kind = if is_proc { PROC } else { EXT4 };
         // The counts of blocks and inodes are followed by an id, the longest name and the fragment's size.
         let words =

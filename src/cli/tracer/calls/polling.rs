@@ -103,7 +103,8 @@ impl Call<'_, '_> {
     ) -> Result<usize, Failure> {
         let mut ready = 0;
         for descriptor in 0..count {
-            let (word, bit) = (&mut set[descriptor / 64], 1 << (descriptor % 64));
+            let word = &mut set[descriptor / 64];
+            let bit = 1 << (descriptor % 64);
             if *word & bit == 0 {
                 continue;
             }

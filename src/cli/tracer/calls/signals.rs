@@ -133,7 +133,8 @@ impl Call<'_, '_> {
             return Ok(None);
         }
         // The set and a timeout of zero come before the result.
-        let (timeout, result) = (SCRATCH.start + WORD_BYTES, SCRATCH.start + 3 * WORD_BYTES);
+        let timeout = SCRATCH.start + WORD_BYTES;
+        let result = SCRATCH.start + 3 * WORD_BYTES;
         self.memory.write_words(SCRATCH.start, &[set, 0, 0])?;
         let arguments = [SCRATCH.start, result, timeout, WORD_BYTES, 0, 0];
         if self.run_other(libc::SYS_rt_sigtimedwait, arguments)? < 0 {

@@ -159,7 +159,8 @@ impl Call<'_, '_> {
     pub(super) fn connect(&mut self, descriptor: u64, address: u64, length: u32) -> Served {
         let socket = self.socket(descriptor)?.ok_or(Errno::EISCONN)?;
         let state = self.machine.kernel.sockets.get(socket);
-        let (family, transport) = (state.family, state.transport);
+        let family = state.family;
+        let transport = state.transport;
         // The C library so dissolves the association of a UDP socket.
         if transport == Transport::Datagrams && self.memory.read(address, 2)? == [0, 0] {
             self.machine.kernel.sockets.disconnect(socket);

@@ -231,7 +231,8 @@ impl Call<'_, '_> {
                 }
                 _ => self.seen(&map.name),
             };
-            let (start, end) = (map.addresses.start, map.addresses.end);
+            let start = map.addresses.start;
+            let end = map.addresses.end;
             text += &format!(
                 "{start:08x}-{end:08x} {} {:08x} 00:00 0 {}\n",
                 map.permissions,
@@ -251,10 +252,12 @@ impl Call<'_, '_> {
         let process = kernel.processes.get(process_id);
         let parent = kernel.processes.parent_or_init(process_id).0;
         let threads = kernel.scheduler.threads_of(process_id).len();
-        let (id, kibibytes) = (id.0, PROCESS_PAGES * 4);
+        let id = id.0;
+        let kibibytes = PROCESS_PAGES * 4;
         if is_one_line {
             // After the session: 11 counters, the priority and the niceness; at the end, 24 more fields.
-            let (group, session) = (process.group.0, process.session.0);
+            let group = process.group.0;
+            let session = process.session.0;
             let bytes = kibibytes * 1024;
             let sizes =
                 format!("{threads} 0 1 {bytes} {PROCESS_PAGES} {} 1 1 {STACK_TOP}", u64::MAX);
