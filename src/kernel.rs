@@ -45,7 +45,7 @@ use segments::Segments;
 use sockets::Sockets;
 use stalls::Mode;
 use std::time::Duration;
-use timers::Timers;
+use timers::{TimerId, Timers};
 
 /// The simulated time that one system call takes.
 const CALL_TIME: Duration = Duration::from_micros(1);
@@ -154,13 +154,13 @@ impl Kernel {
         for thread in self.scheduler.threads_of(process) {
             self.end_thread(thread);
         }
-        self.timers.remove_alarm(process);
+        self.timers.remove(TimerId::Alarm(process));
         self.release_address_space(process);
         self.processes.end(process, status)
     }
 
     /// Makes a thread the only one of its process, with the process's id, as `exec` does.
-    pub(crate) fn execute(&mut self, thread: Id) -> Id {
+    pub(crate) fn execute(&mut self, thread: Id) {
         let process = self.scheduler.process_of(thread);
         for other in self.scheduler.threads_of(process) {
             if other != thread {
@@ -169,7 +169,6 @@ impl Kernel {
         }
         self.scheduler.rename(thread, process);
         self.release_address_space(process);
-        process
     }
 
     fn release_address_space(&mut self, process: Id) {

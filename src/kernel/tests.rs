@@ -8,7 +8,6 @@ use super::{
     processes::Selection,
     scheduler::Wait,
     sockets::{Family, SocketId, Transport, address::Address},
-    timers::TimerId,
     *,
 };
 use crate::base::{draws::below, table::Set};

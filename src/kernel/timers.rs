@@ -63,10 +63,6 @@ impl Timers {
         self.0.remove(&id);
     }
 
-    pub(super) fn remove_alarm(&mut self, process: Id) {
-        self.remove(TimerId::Alarm(process));
-    }
-
     pub(super) fn remove_posix_timers(&mut self, process: Id) {
         self.0.retain(|id, _| !matches!(id, TimerId::Posix(owner, _) if *owner == process));
     }

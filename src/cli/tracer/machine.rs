@@ -287,7 +287,7 @@ impl Machine {
             traps.turn_on();
         }
         let mut turns = 0;
-        let mut patience = surroundings.limit;
+        let mut idle_budget = surroundings.limit;
         let mut interval_start = self.now();
         while !self.has_reached(goal, turns) {
             check(surroundings.alarm)?;
@@ -307,7 +307,7 @@ impl Machine {
             } else if goal == Goal::Quiet && !self.kernel.scheduler.has_thread_in(Wait::Stall) {
                 break;
             } else {
-                self.skip_idle_time(goal, &mut patience)?;
+                self.skip_idle_time(goal, &mut idle_budget)?;
             }
         }
         self.has_answered |= goal == Goal::Answer;
@@ -328,8 +328,8 @@ impl Machine {
         }
     }
 
-    /// Moves the clock to the next deadline. The program's own waits use up the patience.
-    fn skip_idle_time(&mut self, goal: Goal, patience: &mut Duration) -> Result<(), Halt> {
+    /// Moves the clock to the next deadline. The program's own waits count against `idle_budget`.
+    fn skip_idle_time(&mut self, goal: Goal, idle_budget: &mut Duration) -> Result<(), Halt> {
         let deadline = self.kernel.next_deadline();
         let scheduler = &self.kernel.scheduler;
         let is_busy =
@@ -344,7 +344,7 @@ impl Machine {
             return Ok(());
         }
         if !matches!(goal, Goal::Uptime(_)) {
-            *patience = patience.checked_sub(length).ok_or(Halt::TimedOut)?;
+            *idle_budget = idle_budget.checked_sub(length).ok_or(Halt::TimedOut)?;
         }
         self.kernel.clock.idle(length);
         Ok(())

@@ -10,6 +10,7 @@
 use super::{
     Halt,
     linux::{self, Until},
+    machine::signals::bit,
     memory::{Map, PAGE_BYTES},
     tracees::{Group, Stop, Tracee},
 };
@@ -38,7 +39,7 @@ pub(super) enum Finding {
 pub(super) fn examine(tracee: &mut Tracee, group: &mut Group) -> Result<Finding, Halt> {
     // A step raises SIGTRAP, and Linux would reset the handler of a blocked one.
     let mask = linux::signal_mask(tracee.thread)?;
-    linux::set_signal_mask(tracee.thread, mask & !(1 << (libc::SIGTRAP - 1)))?;
+    linux::set_signal_mask(tracee.thread, mask & !bit(libc::SIGTRAP))?;
     let finding = match (Stepper { tracee, group }).follow_cycle() {
         Ok(()) => Finding::Spins,
         Err(Exit::Found(finding)) => finding,

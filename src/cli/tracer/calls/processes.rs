@@ -233,7 +233,7 @@ impl Call<'_, '_> {
         DONE
     }
 
-    /// Only a call that names a process stops.
+    /// Serves `prlimit` with a process id. The filter lets it pass with the id 0.
     pub(super) fn limit_process(&mut self, id: i32) -> Served {
         if Id(id) != self.process {
             return self.refuse("the limits of another process", Errno::EPERM);

@@ -93,7 +93,7 @@ impl Call<'_, '_> {
         Err(Errno::EPIPE.into())
     }
 
-    /// Only the calls for SIGSEGV stop.
+    /// Serves `sigaction` for SIGSEGV. The filter lets it pass for every other signal.
     pub(super) fn set_fault_action(&mut self, action: u64) -> Served {
         if action != 0 {
             let bytes = self.memory.read(action, ACTION_WORDS * size_of::<u64>())?;

@@ -161,7 +161,7 @@ impl Call<'_, '_> {
         let state = self.machine.kernel.sockets.get(socket);
         let family = state.family;
         let transport = state.transport;
-        // The C library so dissolves the association of a UDP socket.
+        // A `connect` to `AF_UNSPEC` disconnects a UDP socket.
         if transport == Transport::Datagrams && self.memory.read(address, 2)? == [0, 0] {
             self.machine.kernel.sockets.disconnect(socket);
             return DONE;

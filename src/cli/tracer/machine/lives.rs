@@ -8,7 +8,6 @@ use super::{Machine, Process, Thread, signals::Origin};
 use crate::{
     cli::tracer::{
         Halt,
-        descriptors::Descriptors,
         instructions::ARCH_SET_CPUID,
         layout::{self, RANDOM_BYTES},
         memory::Memory,
@@ -119,8 +118,8 @@ impl Machine {
 
     /// Waits until a dying process is gone, and tells those that it concerns.
     pub(in crate::cli::tracer) fn end_process(&mut self, id: Id) -> Result<(), Halt> {
-        let Process { pid, descriptors, .. } = self.processes.remove(&id).expect("it was alive");
-        drop::<Descriptors>(descriptors);
+        // This also closes the tracer's copies of its descriptors.
+        let pid = self.processes.remove(&id).expect("it was alive").pid;
         for thread in self.kernel.scheduler.threads_of(id) {
             let Some(thread) = self.threads.remove(&thread) else { continue };
             if thread.tracee.thread != pid {

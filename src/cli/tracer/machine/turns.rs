@@ -6,7 +6,7 @@
 //!          └─▶ the alarm ──▶ it spins, and is parked; or it computes, and resumes
 //! ```
 
-use super::{Machine, PendingCall, Surroundings, check};
+use super::{Machine, PendingCall, Surroundings, check, signals::field};
 use crate::{
     cli::tracer::{
         Halt,
@@ -85,7 +85,7 @@ impl Machine {
     fn receive_signal(&mut self, id: Id, signal: c_int) -> Result<Turn, Halt> {
         let tracee = &mut self.threads.get_mut(&id).expect("the thread is alive").tracee;
         let info = linux::signal_info(tracee.thread)?;
-        let code = u32_at(&info, 8).cast_signed();
+        let code = u32_at(&info, field::CODE).cast_signed();
         if (signal, code) == (libc::SIGSYS, SYS_SECCOMP) {
             self.undo_forcing(id, signal)?;
             return Ok(self.begin_call(id, true));
