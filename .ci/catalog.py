@@ -84,13 +84,17 @@ def tests(executables: dict[str, str]) -> list[str]:
     return found
 
 
+def release_patterns() -> list[str]:
+    return [pattern for row in rows(RELEASE_TABLE) for pattern in row]
+
+
 def is_for_release(name: str) -> bool:
-    return bool(matching([name], [pattern for row in rows(RELEASE_TABLE) for pattern in row]))
+    return bool(matching([name], release_patterns()))
 
 
 def suites(names: Sequence[str]) -> dict[str, list[str]]:
     """Divides these tests and the scripts between `long` and `release`."""
-    patterns = [pattern for row in rows(RELEASE_TABLE) for pattern in row]
+    patterns = release_patterns()
     require_matches(names, patterns, f"correct these in {RELEASE_TABLE}, which match no test")
     release = matching(names, patterns)
     return {
