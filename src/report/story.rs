@@ -257,27 +257,27 @@ impl Story {
             });
         }
 
-        let Selected { mut told, mut untold } =
-            selection::select(run, draft.candidates, draft.room);
         let wording = Wording::of(run, &faults);
         let is_scripted = run.details().is_scripted;
+        let mut offered = draft.candidates;
         match wanted {
-            Faults::Except(unneeded) => told.extend(needed::faults(&wording, &told, unneeded)),
-            Faults::Nearby if is_scripted => told.extend(needed::faults(&wording, &told, &[])),
+            Faults::Except(unneeded) => offered.extend(needed::faults(&wording, unneeded)),
+            Faults::Nearby if is_scripted => offered.extend(needed::faults(&wording, &[])),
             Faults::Nearby => {
-                let faults = needed::few_faults(&wording, &told).into_iter();
-                told.extend(faults.filter(|fault| fault.step.at <= draft.last_cause_at));
+                let faults = needed::few_faults(&wording).into_iter();
+                offered.extend(faults.filter(|fault| fault.step.at <= draft.last_cause_at));
             }
         }
         if is_scripted {
-            told.extend(needed::requests(&wording, &told));
+            offered.extend(needed::requests(&wording, &offered));
         }
-        told.extend(needed::scripted_delays(run));
-        told.extend(endless::step(run));
-        let file_crash = storage::add_steps(&wording, witness, &mut told);
-        told.extend(short_writes::steps(run, witness));
-        told.extend(traced::steps(run, witness, &told));
-        let told = selection::make_room(run, told, &mut untold);
+        offered.extend(needed::scripted_delays(run));
+        offered.extend(endless::step(run));
+        let file_crash = storage::add_steps(&wording, witness, &mut offered);
+        offered.extend(short_writes::steps(run, witness));
+        offered.extend(traced::steps(run, witness, &offered));
+
+        let Selected { told, untold } = selection::select(run, offered, draft.room);
         let mut steps = selection::merge(run, &told);
         if let Some(graph) = &draft.graph {
             ProtocolSlice::new(graph, &draft.slice, &wording, property).add_causes(&mut steps);

@@ -10,5 +10,6 @@ use crate::{report::prelude::*, scenario::accounting::EndlessExchange};
 pub(super) fn step(run: &Run) -> Option<Candidate> {
     let exchange = EndlessExchange::of(run)?;
     let text = exchange.describe(&run.catalog);
-    Some(Candidate::new(None, Step::new(None, &text, Shape::Band.mark(exchange.since, &text))))
+    let step = Step::new(None, &text, Shape::Band.mark(exchange.since, &text));
+    Some(Candidate::new(None, step).required())
 }

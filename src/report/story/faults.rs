@@ -27,9 +27,9 @@ use crate::{
 impl Wording<'_> {
     pub(super) fn fault_candidate(&self, path: &Path, index: usize) -> Candidate {
         let fault = &self.faults.all[index];
-        let mut candidate = Candidate::on(path, self.fault_step(fault));
         // A loss says less than the partition or the crash behind it.
-        candidate.distance += u32::from(fault.is_consequence());
+        let mut candidate =
+            Candidate::on(path, self.fault_step(fault)).further(fault.is_consequence().into());
         if let FaultKind::Loss(reason) = fault.kind {
             let content = payload_text(self.run, fault.entry);
             candidate.form =

@@ -1,19 +1,14 @@
-//! Completes a story with the faults and requests of its script, those that `why` kept, or the faults
-//! of a run that has few.
+//! The steps that a story requires beside those of its slice: the faults and requests of a script, the
+//! faults that `why` kept, or those of a run that has few.
 //!
 //! ```text
-//!   shrink, why ──▶ what the failure needs ──minus the selected steps──▶ further steps
+//!   shrink, why ──▶ what the failure needs ──▶ required steps
 //! ```
 //!
-//! One run does not show every dependency: a request may only shift the timing of another. If many
-//! such steps remain, each kind gets one line.
+//! One run does not show every dependency: a request may only shift the timing of another. If there are
+//! many such steps, each kind gets one line.
 
-use super::{
-    and_list,
-    events::Wording,
-    selection::{Candidate, fold},
-    step::Shape,
-};
+use super::{and_list, events::Wording, selection::Candidate, step::Shape};
 use crate::{
     causality::{
         LONG,
@@ -26,55 +21,42 @@ use crate::{
     scenario::run::RuleReport,
 };
 
-/// The number of further faults of one kind, or of further requests, that each get a step.
-const SEPARATE_MAX: usize = 8;
+/// The number of faults of one kind, or of requests, that each get a step.
+const SEPARATE_MAX: usize = 12;
 /// A run with no more faults than these usually has them from its scenario, whose author expects
 /// each to matter. Their lines still leave the story on one screen.
 const FEW: usize = 3;
 
-/// Returns the faults that are not told, if the run has few. If only a lossy network makes them
-/// many, it returns the faults of nodes and links.
-pub(super) fn few_faults(wording: &Wording<'_>, told: &[Candidate]) -> Vec<Candidate> {
+/// Returns the faults of a run that has few. If only a lossy network makes them many, it returns the
+/// faults of nodes and links.
+pub(super) fn few_faults(wording: &Wording<'_>) -> Vec<Candidate> {
     let count = wording.faults.all.iter().filter(|fault| !fault.is_consequence()).count();
     if count <= FEW {
-        return faults(wording, told, &[]);
+        return faults(wording, &[]);
     }
 
     let injections: u64 = wording.run.rules.iter().map(|rule| rule.counts.fired).sum();
-    let lasting: Vec<Vertex> = wording.faults.lasting().map(|(vertex, _)| vertex).collect();
-    if FEW < lasting.len().max(injections as usize) {
+    if FEW < wording.faults.lasting().count().max(injections as usize) {
         return Vec::new();
     }
-    let mut untold = faults(wording, told, &[]);
-    untold.retain(|it| it.vertices.iter().any(|vertex| lasting.contains(vertex)));
-    untold
+    wording.faults.lasting().map(|(vertex, fault)| fault_step(wording, vertex, fault)).collect()
 }
 
-/// Returns the faults that are not told, apart from those of the rules with these indexes.
-pub(super) fn faults(
-    wording: &Wording<'_>,
-    told: &[Candidate],
-    unneeded: &[usize],
-) -> Vec<Candidate> {
+/// Returns all faults, apart from those of the rules with these indexes.
+pub(super) fn faults(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Candidate> {
     let run = wording.run;
-    let told: Set<Vertex> = told.iter().flat_map(|it| &it.vertices).copied().collect();
     let is_unneeded_at = times_of_rules(run, unneeded);
     let mut kinds = Table::<&str, Vec<(Vertex, &Fault<'_>)>>::new();
     for (index, fault) in wording.faults.all.iter().enumerate() {
-        let vertex = Vertex::Fault(index);
-        let is_told = told.contains(&vertex) || told.contains(&Vertex::Message(fault.entry.event));
-        if !is_told && !fault.is_consequence() && is_unneeded_at.get(&fault.entry.at) != Some(&true)
-        {
-            kinds.entry_or_default(plural_name(&fault.kind)).push((vertex, fault));
+        if !fault.is_consequence() && is_unneeded_at.get(&fault.entry.at) != Some(&true) {
+            kinds.entry_or_default(plural_name(&fault.kind)).push((Vertex::Fault(index), fault));
         }
     }
 
     let mut steps = delay_rules(wording, unneeded);
     for (kind, faults) in kinds {
         if faults.len() <= SEPARATE_MAX {
-            steps.extend(
-                faults.iter().map(|it| Candidate::new(Some(it.0), wording.fault_step(it.1))),
-            );
+            steps.extend(faults.iter().map(|(vertex, fault)| fault_step(wording, *vertex, fault)));
             continue;
         }
         let nodes: Set<NodeId> = faults.iter().flat_map(|(_, it)| &it.nodes).copied().collect();
@@ -82,11 +64,18 @@ pub(super) fn faults(
         let place = if names.is_empty() { "the network".to_owned() } else { and_list(&names) };
         let times: Vec<Time> = faults.iter().map(|(_, fault)| fault.entry.at).collect();
         let step = summary(&format!("{} {kind} hit {place}", faults.len()), &times);
-        steps.push(Candidate::new(None, step.of_kind(StepKind::Fault)));
+        steps.push(Candidate::new(None, step.of_kind(StepKind::Fault)).required());
     }
-    let (lasting, of_messages): (Vec<_>, Vec<_>) =
-        steps.into_iter().partition(|it| it.step.is_lasting_fault());
-    [lasting, fold(of_messages)].concat()
+    steps
+}
+
+fn fault_step(wording: &Wording<'_>, vertex: Vertex, fault: &Fault<'_>) -> Candidate {
+    let mut candidate = Candidate::new(Some(vertex), wording.fault_step(fault)).required();
+    // The slice may tell a duplicate as a message that arrived again.
+    if fault.kind == FaultKind::Duplicate {
+        candidate.vertices.push(Vertex::Message(fault.entry.event));
+    }
+    candidate
 }
 
 /// Returns, for each time at which a fault was injected, whether only these rules injected one.
@@ -125,7 +114,7 @@ fn delay_rules(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Candidate> {
         if is_untold && 0 < rule.counts.effects && !unneeded.contains(&&rule.id) {
             let text = format!("during the run, the fault {}", format_fault(rule));
             let step = Step::new(None, &text, Shape::Band.mark(Time::ZERO, &text));
-            steps.push(Candidate::new(None, step.of_kind(StepKind::Fault)));
+            steps.push(Candidate::new(None, step.of_kind(StepKind::Fault)).required());
         }
     }
     steps
@@ -155,22 +144,28 @@ pub(super) fn scripted_delays(run: &Run) -> Option<Candidate> {
     }
     let text = format!("the script sets a delay of {}", and_list(&delays));
     let step = Step::new(None, &text, Shape::Band.mark(Time::ZERO, &text));
-    Some(Candidate::new(None, step.of_kind(StepKind::Fault)))
+    Some(Candidate::new(None, step.of_kind(StepKind::Fault)).required())
 }
 
-/// Returns the requests that no told step belongs to.
-pub(super) fn requests(wording: &Wording<'_>, told: &[Candidate]) -> Vec<Candidate> {
-    let run = wording.run;
-    let is_told = |call: &HistoryEntry| told.iter().any(|it| it.step.operation == Some(call.op));
-    let calls: Vec<_> = run.history.iter().enumerate().filter(|(_, it)| !is_told(it)).collect();
+/// Returns a step for each request: the nearest of the `offered` ones that belongs to it, or its call.
+pub(super) fn requests(wording: &Wording<'_>, offered: &[Candidate]) -> Vec<Candidate> {
+    let calls = &wording.run.history;
     if SEPARATE_MAX < calls.len() {
-        let times: Vec<Time> = calls.iter().map(|(_, call)| call.invoked_at).collect();
-        let text = format!("the clients sent {} other requests", calls.len());
-        return vec![Candidate::new(None, summary(&text, &times))];
+        let times: Vec<Time> = calls.iter().map(|call| call.invoked_at).collect();
+        let text = format!("the clients sent {} requests", calls.len());
+        return vec![Candidate::new(None, summary(&text, &times)).required()];
     }
 
-    let step = |(index, call)| Candidate::new(Some(Vertex::Call(index)), wording.call_step(call));
-    calls.into_iter().map(step).collect()
+    let mut steps = Vec::new();
+    for (index, call) in calls.iter().enumerate() {
+        let own = offered.iter().filter(|it| it.step.operation == Some(call.op));
+        let step = match own.filter(|it| !it.vertices.is_empty()).min_by_key(|it| it.distance()) {
+            Some(nearest) => nearest.clone(),
+            None => Candidate::new(Some(Vertex::Call(index)), wording.call_step(call)),
+        };
+        steps.push(step.required());
+    }
+    steps
 }
 
 /// Returns one step for events at these times, which are in order.

@@ -1,10 +1,12 @@
-//! Selects the steps of every story from those of its slice.
+//! Selects the steps of every story from those that its sources offer.
 //!
 //! ```text
-//!   candidates ──fold repetitions──▶ the nearest that fit ──▶ merge equal steps of several nodes
+//!   candidates ──fold repetitions──▶ all required steps, and the nearest context
+//!              ──merge equal steps of several nodes──▶ lines
 //! ```
 //!
-//! The further a step is from the witness, the shorter the story must be to have room for it.
+//! A story is complete first, and short second. So only context competes for room: the further a step
+//! is from the witness, the shorter the story must be to have room for it.
 
 use super::{
     and_list,
@@ -20,15 +22,15 @@ use crate::{
     },
     report::{prelude::*, text::sanitize},
 };
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 /// For each distance, the number of steps up to which a story takes one at that distance.
 pub(super) const ROOM: [usize; DISTANCE_MAX as usize + 1] = [14, 14, 14, 12, 9];
 /// The same for a story of handlers, in which no line stands for several nodes.
 pub(super) const STATE_ROOM: [usize; STATE_DISTANCE_MAX as usize + 1] =
     [16, 16, 16, 16, 14, 12, 10, 10];
-/// The length beyond which a story keeps only its faults, its evidence, and the steps up to `NEAR`.
-const STEPS_MAX: usize = 16;
+/// However many steps are required, this many lines of context may join them, if they are `NEAR`.
+const NEAR_LINES_MIN: usize = 6;
 const NEAR: u32 = 1;
 /// The distance that an ordinary step gains if another line implies it.
 const IMPLIED: u32 = 2;
@@ -45,7 +47,11 @@ pub(crate) struct Candidate {
     pub(crate) step: Step,
     /// Its vertex, and those of its repetitions.
     pub(crate) vertices: Vec<Vertex>,
-    pub(super) distance: u32,
+    /// Its distance from the witness. A required step from outside the causal graph has none, and takes
+    /// no room from the context.
+    distance: Option<u32>,
+    /// Whether every story has it. Any other step is context.
+    is_required: bool,
     /// Whether the edge to it shows something going wrong.
     is_anomaly: bool,
     pub(super) form: Form,
@@ -105,7 +111,8 @@ impl Candidate {
         Self {
             step,
             vertices: Vec::from_iter(vertex),
-            distance: 0,
+            distance: None,
+            is_required: false,
             is_anomaly: false,
             form: Form::Fixed,
             count: 1,
@@ -120,7 +127,7 @@ impl Candidate {
 
     pub(super) fn on(path: &Path, step: Step) -> Self {
         Self {
-            distance: path.distance,
+            distance: Some(path.distance),
             is_anomaly: path.edge.kind.is_anomaly(),
             ..Self::new(Some(path.edge.to), step)
         }
@@ -130,8 +137,21 @@ impl Candidate {
         Self { is_alone, ..self }
     }
 
+    pub(super) fn required(self) -> Self {
+        Self { is_required: true, ..self }
+    }
+
+    /// Moves it further from the witness.
+    pub(super) fn further(self, distance: u32) -> Self {
+        Self { distance: self.distance.map(|own| own + distance), ..self }
+    }
+
     pub(super) fn implied_if(self, is_implied: bool) -> Self {
-        Self { distance: self.distance + if is_implied { IMPLIED } else { 0 }, ..self }
+        self.further(if is_implied { IMPLIED } else { 0 })
+    }
+
+    pub(super) const fn distance(&self) -> Option<u32> {
+        self.distance
     }
 }
 
@@ -174,7 +194,8 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
         if step.is_lasting_fault() {
             first.step.ending.clone_from(&step.ending);
         }
-        first.distance = first.distance.min(candidate.distance);
+        first.distance = first.distance.into_iter().chain(candidate.distance).min();
+        first.is_required |= candidate.is_required;
         first.vertices.extend(candidate.vertices);
         first.count += 1;
     }
@@ -182,17 +203,67 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
 }
 
 pub(super) struct Selected {
-    /// The nearest steps that fit, in the order of time.
+    /// In the order of time.
     pub(super) told: Vec<Candidate>,
     /// The events of the others, apart from faults, the nearest first.
     pub(super) untold: Vec<EventId>,
 }
 
+/// Keeps all required steps, and adds the nearest context while there is room.
 pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> Selected {
-    let candidates = fold(candidates);
+    let candidates = fold(without_duplicates(candidates));
+    let mut chosen: Set<usize> =
+        (0..candidates.len()).filter(|index| candidates[*index].is_required).collect();
+    let required = Size::of(run, &candidates, &chosen);
+    let mut size = required;
+    let mut untold = Vec::new();
+
+    for index in context_by_rank(&candidates).into_iter().take(CANDIDATES_MAX) {
+        let Candidate { step, distance, .. } = &candidates[index];
+        // A fault is seldom incidental, so it has the room of the nearest steps.
+        let distance = distance.filter(|_| !step.is_lasting_fault()).unwrap_or(0);
+        let mut room = rooms.get(distance as usize).copied().unwrap_or(0);
+        if distance <= NEAR {
+            room = room.max(required.lines + NEAR_LINES_MIN);
+        }
+
+        chosen.insert(index);
+        let larger = Size::of(run, &candidates, &chosen);
+        // A step that joins a line needs no room.
+        if larger.lines <= size.lines.max(room)
+            && larger.lasting_faults <= size.lasting_faults.max(FAULTS_MAX)
+            && larger.message_faults <= size.message_faults.max(MESSAGE_FAULTS_MAX)
+        {
+            size = larger;
+        } else {
+            chosen.remove(&index);
+            untold.extend(step.event.filter(|_| step.kind != StepKind::Fault));
+        }
+    }
+    Selected { told: chosen.iter().map(|index| candidates[*index].clone()).collect(), untold }
+}
+
+/// Drops each step whose vertex an earlier source has offered. That one is then required if either is.
+fn without_duplicates(candidates: Vec<Candidate>) -> Vec<Candidate> {
+    let mut distinct = Vec::<Candidate>::new();
+    let mut owners = BTreeMap::<Vertex, usize>::new();
+    for candidate in candidates {
+        if let Some(owner) = candidate.vertices.iter().find_map(|vertex| owners.get(vertex)) {
+            distinct[*owner].is_required |= candidate.is_required;
+        } else {
+            owners.extend(candidate.vertices.iter().map(|vertex| (*vertex, distinct.len())));
+            distinct.push(candidate);
+        }
+    }
+    distinct
+}
+
+/// Returns the indexes of the steps that are not required, the nearest first.
+fn context_by_rank(candidates: &[Candidate]) -> Vec<usize> {
     let last_cited = candidates.iter().rfind(|it| it.step.kind == StepKind::Evidence);
     let violated_at = last_cited.map_or(Time::MAX, |cited| cited.step.at);
-    let mut ranked: Vec<usize> = (0..candidates.len()).collect();
+    let mut ranked: Vec<usize> =
+        (0..candidates.len()).filter(|index| !candidates[*index].is_required).collect();
     ranked.order_by_key(|index| {
         let Candidate { step, distance, form, is_anomaly, .. } = &candidates[*index];
         let gap = step.at.as_nanos().abs_diff(violated_at.as_nanos());
@@ -206,52 +277,25 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> 
         );
         (*distance, rank, gap, *index)
     });
-
-    let mut chosen = Set::new();
-    let mut untold = Vec::new();
-    let mut length = 0;
-    for index in ranked.into_iter().take(CANDIDATES_MAX) {
-        chosen.insert(index);
-        let lines = lines(run, chosen.iter().map(|index| &candidates[*index]));
-        let faults = || lines.iter().map(|it| &it[0].step).filter(|it| it.kind == StepKind::Fault);
-        let lasting = faults().filter(|fault| fault.is_lasting_fault()).count();
-        // A fault is seldom incidental, so it has the room of the nearest steps.
-        let Candidate { step, distance, .. } = &candidates[index];
-        let room = rooms.get(if step.is_lasting_fault() { 0 } else { *distance as usize });
-        // A step that joins a line needs no room.
-        let room = room.map_or(length, |room| length.max(*room));
-        if room < lines.len()
-            || FAULTS_MAX < lasting
-            || MESSAGE_FAULTS_MAX < faults().count() - lasting
-        {
-            chosen.remove(&index);
-            untold.extend(step.event.filter(|_| step.kind != StepKind::Fault));
-        } else {
-            length = lines.len();
-        }
-    }
-    Selected { told: chosen.iter().map(|index| candidates[*index].clone()).collect(), untold }
+    ranked
 }
 
-/// Orders the steps. If those that were added after the selection have made the story too long, it drops
-/// the ordinary steps that are furthest from the witness.
-pub(super) fn make_room(
-    run: &Run,
-    told: Vec<Candidate>,
-    untold: &mut Vec<EventId>,
-) -> Vec<Candidate> {
-    let mut told = in_order(told);
-    while STEPS_MAX < lines(run, told.iter()).len() {
-        // The story of a shrunk run has every request.
-        let ordinary = told.iter().enumerate().filter(|(_, it)| {
-            it.step.kind == StepKind::Action
-                && !(run.details().is_scripted && it.step.operation.is_some())
-        });
-        let furthest = ordinary.min_by_key(|(index, it)| (Reverse(it.distance), *index));
-        let Some((index, _)) = furthest.filter(|(_, it)| NEAR < it.distance) else { break };
-        untold.splice(0..0, told.remove(index).step.event);
+/// The numbers of lines that steps of the causal graph take.
+#[derive(Clone, Copy)]
+struct Size {
+    lines: usize,
+    lasting_faults: usize,
+    message_faults: usize,
+}
+
+impl Size {
+    fn of(run: &Run, candidates: &[Candidate], chosen: &Set<usize>) -> Self {
+        let steps = chosen.iter().map(|index| &candidates[*index]);
+        let lines = lines(run, steps.filter(|it| it.distance.is_some() || !it.is_required));
+        let faults = lines.iter().map(|line| &line[0].step).filter(|it| it.kind == StepKind::Fault);
+        let lasting_faults = faults.clone().filter(|fault| fault.is_lasting_fault()).count();
+        Self { lines: lines.len(), lasting_faults, message_faults: faults.count() - lasting_faults }
     }
-    told
 }
 
 /// Groups ordered steps into lines. A step joins an earlier line only across steps of other nodes,

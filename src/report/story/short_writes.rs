@@ -52,5 +52,5 @@ fn describe(write: &ShortWrite) -> String {
 fn step(run: &Run, event: EventId, predicate: &str, kind: StepKind) -> Option<Candidate> {
     let entry = run.entry(event)?;
     let step = Step::of_node(run, NodeId(entry.who.0), entry.at, predicate);
-    Some(Candidate::new(None, step.in_event(event).of_kind(kind)))
+    Some(Candidate::new(None, step.in_event(event).of_kind(kind)).required())
 }

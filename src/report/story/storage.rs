@@ -47,11 +47,11 @@ pub(super) fn has_disturbed_files(run: &Run) -> bool {
     later.any(|entry| matches!(entry.kind, TraceKind::Crash | TraceKind::SyncFailed))
 }
 
-/// Adds the steps about files to those that are told. Returns the crash that lost the latest changes.
+/// Adds the steps about files to the `offered` ones. Returns the crash that lost the latest changes.
 pub(super) fn add_steps(
     wording: &Wording<'_>,
     witness: &Witness,
-    told: &mut Vec<Candidate>,
+    offered: &mut Vec<Candidate>,
 ) -> Option<EventId> {
     let run = wording.run;
     if !has_disturbed_files(run) {
@@ -59,15 +59,14 @@ pub(super) fn add_steps(
     }
     let last_cited = witness.citations.iter().map(|citation| citation.event).max();
     let horizon = last_cited.unwrap_or(EventId(u32::MAX));
-    let crashes = crashes_to_tell(wording, told, horizon);
+    let crashes = crashes_to_tell(wording, offered, horizon);
     let outcome = |crash: &Fault<'_>| run.details().file_crash(crash.entry.event);
     let with_loss = crashes.iter().filter_map(|(_, crash)| outcome(crash));
     let main = with_loss.rev().find(|it| it.has_loss()).map(|it| it.crash);
 
+    let mut told = Vec::new();
     for &(index, crash) in &crashes {
-        if !is_told(told, crash.entry.event) {
-            told.push(Candidate::new(Some(Vertex::Fault(index)), wording.fault_step(crash)));
-        }
+        told.push(Candidate::new(Some(Vertex::Fault(index)), wording.fault_step(crash)));
         let Some(outcome) = outcome(crash) else { continue };
         let opened = traced::as_opened(run, outcome, horizon);
         let shown = opened.as_ref().unwrap_or(outcome);
@@ -82,14 +81,15 @@ pub(super) fn add_steps(
     }
     if let Some((_, crash)) = crashes.last() {
         told.extend(last_discard(run, crash.entry));
-        told.extend(refusal(run, crash.entry, told));
+        told.extend(refusal(run, crash.entry));
     }
     if is_users(run) {
-        told.extend(recovered_changes(run, &crashes, horizon, told));
+        told.extend(recovered_changes(run, &crashes, horizon, &told));
         // The sync that failed says more than the earlier injection of its failure.
-        told.retain(|it| !is_armed_sync_failure(run, it));
-        told.extend(disk_faults(wording, told, horizon));
+        offered.retain(|it| !is_armed_sync_failure(run, it));
+        told.extend(disk_faults(wording, horizon));
     }
+    offered.extend(told.into_iter().map(Candidate::required));
     main
 }
 
@@ -211,18 +211,17 @@ fn last_discard(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
 }
 
 /// Tells what the node has remarked during the boot after a crash, such as why it refuses to serve.
-fn refusal(run: &Run, crash: &TraceEntry, told: &[Candidate]) -> Option<Candidate> {
+fn refusal(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
     let mut later = run.entries.iter().skip_while(|entry| entry.event <= crash.event);
     let boot = later.find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))?;
     let (index, note) =
         run.record().work.iter().enumerate().find(|(_, it)| it.event == boot.event)?;
     let Work::Remark { text, .. } = &note.work else { return None };
-    let is_new = !told.iter().any(|it| it.vertices.contains(&Vertex::Note(index)));
-    is_new.then(|| Candidate::new(Some(Vertex::Note(index)), step_at(run, boot, text)))
+    Some(Candidate::new(Some(Vertex::Note(index)), step_at(run, boot, text)))
 }
 
 /// Tells the last failed syncs, and the last other fault of a disk.
-fn disk_faults(wording: &Wording<'_>, told: &[Candidate], horizon: EventId) -> Vec<Candidate> {
+fn disk_faults(wording: &Wording<'_>, horizon: EventId) -> Vec<Candidate> {
     let run = wording.run;
     let earlier = run.entries.iter().rev().skip_while(|entry| horizon < entry.event);
     let failed = earlier.filter(|entry| entry.kind == TraceKind::SyncFailed).take(FAILED_SYNCS_MAX);
@@ -237,9 +236,7 @@ fn disk_faults(wording: &Wording<'_>, told: &[Candidate], horizon: EventId) -> V
             && class != Some(FaultClass::FailForce)
     };
     let mut faults = wording.faults.all.iter().enumerate();
-    if let Some((index, fault)) = faults.rfind(|(_, fault)| is_other(fault))
-        && !is_told(told, fault.entry.event)
-    {
+    if let Some((index, fault)) = faults.rfind(|(_, fault)| is_other(fault)) {
         steps.push(Candidate::new(Some(Vertex::Fault(index)), wording.fault_step(fault)));
     }
     steps

@@ -28,7 +28,7 @@ pub(super) fn steps(run: &Run, witness: &Witness, told: &[Candidate]) -> Vec<Can
     let last_cited = witness.citations.iter().map(|citation| citation.event).max();
     let horizon = last_cited.unwrap_or(EventId(u32::MAX));
     let steps = admin_steps(run, horizon, told).into_iter().chain(error_output(run, horizon));
-    steps.map(|step| Candidate::new(None, step)).collect()
+    steps.map(|step| Candidate::new(None, step).required()).collect()
 }
 
 fn step_at(run: &Run, event: EventId, predicate: &str) -> Option<Step> {
