@@ -108,6 +108,8 @@ impl Vertex {
 pub(crate) enum EdgeKind {
     /// The witness cites it.
     Cited,
+    /// An experiment has shown that the violation needs it, or it is in the violation's causal past.
+    Needed,
     /// Both are parts of one act, such as a version and its write.
     Effect,
     /// A fault, a failure or an omission disturbed the step.
@@ -135,7 +137,8 @@ impl EdgeKind {
     const fn length(self) -> u32 {
         match self {
             Self::Cited | Self::Effect | Self::InterruptedBy => 0,
-            Self::ProgramOrder
+            Self::Needed
+            | Self::ProgramOrder
             | Self::Message
             | Self::MissedWrite
             | Self::RemovedBy
@@ -186,6 +189,8 @@ pub(crate) struct Slice {
     pub(crate) vertices: BTreeMap<Vertex, Path>,
     /// All edges, the nearest first.
     pub(crate) edges: Vec<Path>,
+    /// The vertices that a story must have.
+    pub(crate) required: BTreeSet<Vertex>,
 }
 
 impl Slice {
@@ -220,6 +225,17 @@ impl Slice {
             }
         }
         (slice, None)
+    }
+
+    /// Adds a vertex that a story must have, without following its edges.
+    pub(crate) fn require(&mut self, vertex: Vertex) {
+        let edge = EdgeKind::Needed.to(vertex);
+        self.vertices.entry(vertex).or_insert(Path {
+            from: None,
+            edge,
+            distance: edge.kind.length(),
+        });
+        self.required.insert(vertex);
     }
 
     pub(crate) fn contains(&self, vertex: Vertex) -> bool {

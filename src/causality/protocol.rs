@@ -8,17 +8,19 @@
 //!      └─▶ `interruptions`   the faults and omitted steps that hit them
 //! ```
 //!
-//! A user's protocol may report no facts. `states` then follows its handlers and their changes instead.
-//!
-//! Limits: otherwise a step depends on a node's memory only through a common subject.
+//! These edges cannot see which part of its memory a handler has read, so `sliced` adds the steps that
+//! experiments have shown to be needed. A user's protocol may report no facts. Its steps are then whole
+//! handlers: those of the slice, else those of the causal `past`, and for the run's end those that `states`
+//! finds.
 
 mod dependencies;
 mod interruptions;
-mod lists;
 mod losses;
+mod past;
 mod request;
 pub(crate) mod responses;
 mod roots;
+mod sliced;
 pub(crate) mod states;
 pub(crate) mod subjects;
 mod symptoms;
@@ -31,7 +33,7 @@ use crate::{
     causality::prelude::*,
     checkers::{Citation, FindingKind, Witness},
     engine::events::operations::OpOutcome,
-    scenario::run::PANIC,
+    scenario::{run::PANIC, slicing::Unsliced},
 };
 use subjects::Subject;
 use turns::{Statement, Turns};
@@ -40,6 +42,15 @@ use turns::{Statement, Turns};
 const CITED_MAX: usize = 6;
 /// The number of unanswered calls that stand in for a witness without a subject.
 const UNANSWERED_MAX: usize = 2;
+
+/// How the steps of a story are selected, and why not by experiment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Method {
+    Experiment,
+    CausalPast(Unsliced),
+    /// By their distance from the witness in the causal graph.
+    Nearest(Unsliced),
+}
 
 pub(crate) struct ProtocolGraph<'a> {
     pub(crate) run: &'a Run,
@@ -106,13 +117,38 @@ impl<'a> ProtocolGraph<'a> {
         if self.is_invariant && !self.is_waiting { self.horizon } else { Time::MAX }
     }
 
-    pub(crate) fn slice(&self) -> Slice {
-        if self.follows_states() {
-            return self.state_slice();
-        }
-        let mut roots = self.roots();
-        roots.extend(self.interruptions());
-        Slice::of(roots, &|path| self.edges(path))
+    /// Returns the steps of a violation, and how they were selected.
+    pub(crate) fn slice(&self, property: &str) -> (Slice, Method) {
+        let (required, mut roots, method) = match self.run.sliced(property) {
+            Ok(sliced) => {
+                let (required, context) = self.sliced_steps(sliced);
+                (required, context, Method::Experiment)
+            }
+            Err(reason) if self.needs_causal_past(reason) => {
+                let (required, context) = self.past_steps();
+                (required, context, Method::CausalPast(reason))
+            }
+            Err(reason) => (Vec::new(), Vec::new(), Method::Nearest(reason)),
+        };
+
+        let mut slice = match method {
+            Method::Nearest(_) if self.follows_states() => self.state_slice(),
+            _ if self.follows_states() => self.faults_around_turns(roots),
+            _ => {
+                roots.splice(..0, self.roots().into_iter().chain(self.interruptions()));
+                Slice::of(roots, &|path| self.edges(path))
+            }
+        };
+        required.into_iter().for_each(|vertex| slice.require(vertex));
+        (slice, method)
+    }
+
+    /// Returns whether only the whole causal past is sure to have the causes. Facts name their subjects,
+    /// and the story of a single node's files has the changes that its recovery has read.
+    fn needs_causal_past(&self, reason: Unsliced) -> bool {
+        let is_storage_engine = self.run.catalog.nodes.len() == 1
+            && matches!(reason, Unsliced::Files | Unsliced::Program);
+        self.follows_states() && reason != Unsliced::End && !is_storage_engine
     }
 
     fn cited_vertex(&self, index: usize, citation: &Citation) -> Option<Vertex> {

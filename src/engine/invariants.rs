@@ -11,10 +11,12 @@
 
 pub(crate) mod monitor;
 mod origins;
+pub(crate) mod replayed;
 pub(crate) mod timed;
 pub(crate) mod visibility;
 
 use super::{
+    api::invariants::Invariant,
     observe::watch::Surroundings,
     prelude::*,
     sim::payloads::Slab,
@@ -24,19 +26,28 @@ use super::{
     },
 };
 use monitor::{Monitor, Notice};
+use replayed::{Replayed, ReplayedInvariant};
+use std::sync::Arc;
 
 type Notify<P> =
     fn(&mut Monitor<P>, Notice<'_, P>, &Slab<<P as Protocol>::Record>, &Surroundings<'_>);
+
+type Replay<P> = fn(
+    &Arc<<P as Protocol>::Config>,
+    Vec<Invariant<P>>,
+    &str,
+) -> Option<Box<dyn ReplayedInvariant>>;
 
 /// The entry points of the code that only protocols with invariants need.
 pub(crate) struct Hooks<P: Protocol> {
     pub(crate) notify: Notify<P>,
     pub(crate) explore: fn(TypedWorld<P>) -> Box<dyn ErasedWorld>,
+    pub(crate) replay: Replay<P>,
 }
 
 impl<P: Protocol> Hooks<P> {
     pub(crate) fn new() -> Self {
-        Self { notify: Monitor::on_notice, explore: InvariantWorld::wrap }
+        Self { notify: Monitor::on_notice, explore: InvariantWorld::wrap, replay: Replayed::boxed }
     }
 }
 

@@ -7,6 +7,7 @@
 //!   faults     fault rules, injection, scripts                clients   requests and retries
 //!   events     what checkers see                              observe   trace, counters, snapshots
 //!   invariants what a protocol's own invariants see, and when
+//!   replay     the handlers of a run again, with some left out
 //! ```
 //!
 //! The engine is single-threaded and processes discrete events in virtual time. A handler is a pure
@@ -25,6 +26,7 @@ pub(crate) mod hosts;
 pub(crate) mod invariants;
 pub mod network;
 pub mod observe;
+pub(crate) mod replay;
 pub mod sim;
 pub mod storage;
 pub mod untimed;

@@ -14,6 +14,7 @@ use super::{
     story::{Faults, Story, can_explain, step_lines},
 };
 use crate::{
+    causality::protocol::Method,
     causality::spans::simulated_until,
     checkers::CheckResult,
     engine::observe::{counters::MessageCounts, trace::ENGINE_EPOCH},
@@ -49,10 +50,36 @@ pub(crate) fn accounted_run<'a>(
     for (check, result) in object.checks.iter_mut().zip(&run.judgements) {
         if let Some(witness) = check.witness.as_mut().filter(|_| can_explain(run)) {
             let story = Story::about(run, result, Faults::Nearby);
+            let method = story.as_ref().and_then(|story| story.method);
+            witness.selection = method.map(|it| SelectionJson::of(run, result.property, it));
             witness.story = story.map(|story| step_lines(&story.steps));
         }
     }
     object
+}
+
+/// How the steps of a story were selected.
+#[derive(Serialize)]
+struct SelectionJson {
+    method: &'static str,
+    /// Why they were not selected by experiment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
+    /// The inputs and crashes that suffice for the violation.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    events: Vec<u32>,
+}
+
+impl SelectionJson {
+    fn of(run: &Run, property: &str, method: Method) -> Self {
+        let (method, reason) = match method {
+            Method::Experiment => ("experiment", None),
+            Method::CausalPast(reason) => ("causal_past", Some(reason.label())),
+            Method::Nearest(reason) => ("nearest", Some(reason.label())),
+        };
+        let turns = run.sliced(property).into_iter().flat_map(|sliced| &sliced.turns);
+        Self { method, reason, events: turns.map(|event| event.0).collect() }
+    }
 }
 
 #[derive(Serialize)]
@@ -88,6 +115,8 @@ struct WitnessJson<'a> {
     citations: Vec<CitationJson<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     story: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    selection: Option<SelectionJson>,
 }
 
 #[derive(Serialize)]
@@ -196,7 +225,7 @@ fn check_json<'a>(run: &'a Run, result: &'a CheckResult) -> CheckJson<'a> {
             says: &citation.says,
         };
         let citations = witness.citations.iter().map(cite).collect();
-        WitnessJson { sentence: &witness.sentence, citations, story: None }
+        WitnessJson { sentence: &witness.sentence, citations, story: None, selection: None }
     });
     let verdict = result.verdict.word();
     CheckJson { name: result.property, verdict, exercised: result.exercised, note, witness }

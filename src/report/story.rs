@@ -67,7 +67,7 @@ use crate::{
     causality::{
         self,
         graph::Slice,
-        protocol::ProtocolGraph,
+        protocol::{Method, ProtocolGraph},
         system::{
             SystemGraph,
             activity::{Activity, role_of},
@@ -77,6 +77,7 @@ use crate::{
     checkers::{CheckResult, Witness},
     engine::observe::trace::Recording,
     report::prelude::*,
+    scenario::slicing::Unsliced,
 };
 use events::Wording;
 use protocol::ProtocolSlice;
@@ -104,6 +105,8 @@ pub(crate) struct Story {
     pub(crate) setup: Vec<String>,
     /// The last of its crashes that has lost changes to files.
     pub(crate) file_crash: Option<EventId>,
+    /// `None` unless its steps come from the causal graph of a violation.
+    pub(crate) method: Option<Method>,
 }
 
 /// Which faults a story tells.
@@ -120,6 +123,7 @@ pub(crate) struct Draft<'a> {
     /// `None` for a system.
     graph: Option<ProtocolGraph<'a>>,
     pub(crate) slice: Slice,
+    method: Method,
     pub(crate) candidates: Vec<Candidate>,
     /// For each distance, the number of steps up to which a story takes one at that distance.
     room: &'static [usize],
@@ -185,6 +189,7 @@ impl<'a> Draft<'a> {
             return Self {
                 graph: None,
                 slice,
+                method: Method::Nearest(Unsliced::System),
                 candidates,
                 room: &ROOM,
                 keys: keys.collect(),
@@ -194,12 +199,13 @@ impl<'a> Draft<'a> {
         }
 
         let graph = ProtocolGraph::of(run, faults, property, witness);
-        let slice = graph.slice();
+        let (slice, method) = graph.slice(property);
         let candidates = ProtocolSlice::new(&graph, &slice, wording, property).candidates();
         let room = if graph.follows_states() { &STATE_ROOM[..] } else { &ROOM };
         let circumstances = Circumstances::with_symptom(graph.symptom(&slice));
         Self {
             slice,
+            method,
             candidates,
             room,
             keys: Vec::new(),
@@ -227,6 +233,7 @@ impl Story {
             keys: Vec::new(),
             setup: Vec::new(),
             file_crash: None,
+            method: None,
         }
     }
 
@@ -254,6 +261,7 @@ impl Story {
                 keys: draft.keys,
                 setup,
                 file_crash: None,
+                method: None,
             });
         }
 
@@ -289,7 +297,17 @@ impl Story {
         let violation =
             sanitize(&summary.unwrap_or(first_panic(&witness.sentence)).replace('\n', " "));
         let name = shown_name(result);
-        Some(Self { property, name, violation, steps, untold, keys: draft.keys, setup, file_crash })
+        Some(Self {
+            property,
+            name,
+            violation,
+            steps,
+            untold,
+            keys: draft.keys,
+            setup,
+            file_crash,
+            method: Some(draft.method),
+        })
     }
 }
 

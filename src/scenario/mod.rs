@@ -59,6 +59,7 @@ pub mod run;
 pub(crate) mod schema_files;
 pub(crate) mod selection;
 mod server_faults;
+pub(crate) mod slicing;
 
 pub(crate) mod crash_images;
 pub mod custom_history;

@@ -12,6 +12,7 @@ use super::{
     explanation, findings,
     model::{Expect, Sweep},
     run::{PANIC, RuleReport, Run, is_program_failure},
+    slicing::{self, NewChecker},
 };
 use crate::{
     base::{ids::EventId, text::decode::decode_named},
@@ -163,9 +164,16 @@ impl Plan {
         if !check.is_listed() {
             return selection::restrict(invariants::checker(&self.catalog), check.properties);
         }
-        let named = decode_named(&self.text, &check.node).expect("the loader parsed this check");
-        let built = check.entry.checker(&self.text, &named, &self.catalog);
-        built.expect("the loader built this check")
+        listed_checker(&check.entry, &self.text, &check.node, &self.catalog)
+    }
+
+    /// Returns a function that creates the checker of a property later. An invariant has none.
+    fn new_checker(&self, property: &str) -> Option<NewChecker> {
+        let check = self.checks.iter().find(|check| check.covers(property) && check.is_listed());
+        let check = check.filter(|check| check.name != invariants::ENTRY.name)?;
+        let entry = CheckEntry { ..check.entry };
+        let (text, node, catalog) = (self.text.clone(), check.node.clone(), self.catalog.clone());
+        Some(Arc::new(move || listed_checker(&entry, &text, &node, &catalog)))
     }
 
     /// Compares the check results of a run with the scenario's expectation.
@@ -207,6 +215,27 @@ impl Plan {
         violated
             .map(|result| result.property)
             .min_by_key(|property| listed.contains(property) != is_met)
+    }
+}
+
+fn listed_checker(
+    entry: &CheckEntry,
+    text: &str,
+    node: &SyntaxNode,
+    catalog: &Arc<Catalog>,
+) -> Box<dyn Checker> {
+    let named = decode_named(text, node).expect("the loader parsed this check");
+    entry.checker(text, &named, catalog).expect("the loader built this check")
+}
+
+/// Passes signals to one checker, as a run does.
+pub(super) fn feed(checker: &mut dyn Checker, mut signals: &[Signal]) {
+    while let Some((first, rest, others)) = split_first_value(signals) {
+        match rest {
+            [] => checker.on_signal(first),
+            _ => checker.on_value_parts(first, rest),
+        }
+        signals = others;
     }
 }
 
@@ -411,6 +440,10 @@ impl Runner<'_> {
                 }
             }
         }
+        if !details.findings.is_empty() && self.simulation.trace().is_recording_all() {
+            let violated = details.findings.iter().map(|(it, _)| (*it, self.plan.new_checker(it)));
+            details.slicer = slicing::prepare(self.simulation.replay_source(), violated.collect());
+        }
         if !details.findings.is_empty() {
             details.violated_without_choices =
                 self.plan.violated_without_choices(&self.setup, seed, self.simulation.as_ref());
@@ -430,6 +463,7 @@ impl Runner<'_> {
         let mut details = self.simulation.trace().details().clone();
         if self.plan.catalog.is_users && self.simulation.trace().is_recording_all() {
             details.changes = explanation::explain_panic(self.simulation.as_ref(), seed);
+            details.slicer = slicing::prepare(self.simulation.replay_source(), vec![(PANIC, None)]);
         }
         self.build_run(seed, (end, Vec::new(), Vec::new()), signals, details)
     }

@@ -14,7 +14,7 @@ use super::{
     turns::{Statement, omitted},
 };
 use crate::{
-    base::order::Order as _,
+    base::{order::Order as _, quantity::PartsPerMillion},
     causality::{
         faults::{Fault, FaultKind, node_at},
         prelude::*,
@@ -35,6 +35,10 @@ const DRIFT_MIN: i32 = 50_000;
 
 /// The times at which each node worked on the witness's subjects, in order.
 type Involvement = Table<NodeId, Vec<Time>>;
+
+pub(super) const fn is_notable(drift: PartsPerMillion) -> bool {
+    DRIFT_MIN <= drift.as_parts().abs()
+}
 
 impl<'a> ProtocolGraph<'a> {
     pub(super) fn interruptions(&self) -> Vec<Edge> {
@@ -135,7 +139,7 @@ impl<'a> ProtocolGraph<'a> {
         let drifting = self.run.decisions.iter().filter_map(|decision| {
             let RandomDecision::Clock(endpoint, _, drift) = *decision else { return None };
             let node = node_at(self.run, endpoint).filter(|node| involvement.contains_key(node))?;
-            (DRIFT_MIN <= drift.as_parts().abs()).then_some(Vertex::Drift(node, drift))
+            is_notable(drift).then_some(Vertex::Drift(node, drift))
         });
         drifting.map(|clock| EdgeKind::SharedState.to(clock)).collect()
     }

@@ -41,6 +41,34 @@ impl<'a> ProtocolGraph<'a> {
         Slice::search(self.state_roots(), &|path| self.state_edges(path), &is_too_far).0
     }
 
+    /// Returns the cited steps and the faults near them, for a story whose turns are selected otherwise.
+    pub(super) fn faults_around_turns(&self, context: Vec<Edge>) -> Slice {
+        let cited = self.cited.iter().map(|it| EdgeKind::Cited.to(self.as_turn(*it)));
+        let roots = cited.chain(self.interruptions()).chain(context).collect();
+        let mut slice = Slice::of(roots, &|path| match path.edge.to {
+            Vertex::Fault(index) => self.faults.edges(&self.faults.all[index]),
+            _ => Vec::new(),
+        });
+        self.cited.iter().for_each(|cited| slice.require(self.as_turn(*cited)));
+        slice
+    }
+
+    /// Returns the turns that the witness cites, or that have answered the requests that it cites.
+    pub(super) fn cited_turns(&self) -> Set<EventId> {
+        let events = self.cited.iter().filter_map(|cited| match self.as_turn(*cited) {
+            Vertex::Turn(input) => Some(input),
+            Vertex::Fact(signal) => Some(self.run.signals[signal].event),
+            Vertex::Citation(index) => Some(self.witness.citations[index].event),
+            Vertex::Call(index) => Some(reply_to(self.run, &self.run.history[index])?.event),
+            Vertex::Fault(index) => {
+                let crash = self.faults.all[index].entry;
+                Some(self.changes_before(NodeId(crash.who.0), crash.event).next()?.input)
+            }
+            _ => None,
+        });
+        events.filter_map(|event| self.turns.input(event)).map(|input| input.event).collect()
+    }
+
     fn state_roots(&self) -> Vec<Edge> {
         let cited: Vec<Vertex> = self.cited.iter().map(|it| self.as_turn(*it)).collect();
         let mut edges: Vec<Edge> = cited.iter().map(|it| EdgeKind::Cited.to(*it)).collect();
@@ -130,7 +158,10 @@ impl<'a> ProtocolGraph<'a> {
         let mut edges = Vec::new();
         match input.kind {
             TraceKind::Boot => return self.edges_of_boot(input),
-            TraceKind::Timer => edges.extend(self.edges_of_timer(input)),
+            TraceKind::Timer => {
+                edges.extend(self.faults_behind_timer(input));
+                edges.extend(self.turn_of(input.cause).map(|it| EdgeKind::ReadFrom.to(it)));
+            }
             _ => {
                 edges.extend(self.sender_of(input));
                 edges.extend(self.delays(input));
@@ -139,11 +170,6 @@ impl<'a> ProtocolGraph<'a> {
             }
         }
         edges.extend(self.restart_before(node, input.event));
-
-        if is_cited {
-            edges.extend(self.truncations(node, input.event));
-            edges.extend(self.appends_behind(input));
-        }
 
         // What a handler that has panicked was about to change is unknown.
         let has_panicked = self.last_input == Some(input.event);
@@ -169,12 +195,11 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// A timeout is often the effect of a message that did not come, or of a pause.
-    fn edges_of_timer(&self, timer: &TraceEntry) -> Vec<Edge> {
+    pub(super) fn faults_behind_timer(&self, timer: &TraceEntry) -> Vec<Edge> {
         let node = NodeId(timer.who.0);
         let setter = self.turns.input(timer.cause);
         let set_at = setter.map_or(Time::ZERO, |setter| setter.at);
         let mut edges = self.losses(node, set_at, timer.at);
-        edges.extend(setter.map(|setter| EdgeKind::ReadFrom.to(Vertex::Turn(setter.event))));
         for (vertex, fault) in self.faults.at(node, set_at..=timer.at) {
             if matches!(fault.kind, FaultKind::Pause | FaultKind::Slowdown) {
                 edges.push(EdgeKind::InterruptedBy.to(vertex));

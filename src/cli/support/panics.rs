@@ -16,6 +16,7 @@ use crate::{
             invariants::evaluated_invariant,
             program::{FAILURE_PREFIX, ProgramFailure},
         },
+        replay::is_experimenting,
         sim::{
             cancel::{CANCELLED_MESSAGE, RunCancelled},
             progress::Trapped,
@@ -166,6 +167,9 @@ fn install_hook() {
     ONCE.call_once(|| {
         let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
+            if is_experimenting() {
+                return;
+            }
             if IS_CATCHING.get() {
                 remember(info);
             } else {

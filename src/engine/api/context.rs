@@ -130,7 +130,7 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     }
 
     /// Creates a context that only collects effects, for the test bench.
-    pub(super) fn for_bench(
+    pub(crate) fn for_bench(
         me: NodeId,
         config: &'a P::Config,
         core: &'a mut Core<PayloadStore<P>>,
@@ -798,7 +798,7 @@ impl Core {
     ) -> u64 {
         let name = self.random.name_hash(node);
         let key = self.random.key(Purpose::Node, [name, name_hash(label), topic.0, 0]);
-        let attempt = self.random.next_attempt(key);
+        let attempt = self.next_attempt_of_handler(key);
         let drawn = choose(key.word(attempt, 0));
         let name = ChoiceKey::new(node, label, topic, attempt + 1);
         let chosen = self.setup.script.choice(name, kind).unwrap_or(drawn);

@@ -102,9 +102,9 @@ impl<P: Protocol> Ctx<'_, P> {
         let me = self.me();
         let topic = topic.into();
         let drawn = self.draw_choice(label, topic, ChoiceKind::Free, |random| random);
-        let random = &mut self.core().random;
-        let name = [random.name_hash(me), name_hash(label), topic.0, 1];
-        let occurrence = random.next_attempt(random.key(Purpose::Node, name));
+        let core = self.core();
+        let name = [core.random.name_hash(me), name_hash(label), topic.0, 1];
+        let occurrence = core.next_attempt_of_handler(core.random.key(Purpose::Node, name));
         let mut hasher = StableHasher::NEW;
         for word in name.into_iter().chain([u64::from(occurrence), drawn]) {
             hasher.word(word);

@@ -123,7 +123,11 @@ impl ClientState {
         client.and_then(|client| self.sessions.get(client)).map_or(0, |session| session.token)
     }
 
-    /// Replaces the session token of each client, for the model checker.
+    pub(crate) fn session_tokens(&self) -> Vec<u64> {
+        self.sessions.iter().map(|session| session.token).collect()
+    }
+
+    /// Replaces the session token of each client, for the model checker or a replay.
     pub(crate) fn set_session_tokens(&mut self, tokens: &[u64]) {
         for (session, token) in self.sessions.iter_mut().zip(tokens) {
             session.token = *token;

@@ -156,6 +156,9 @@ impl Core {
     ) {
         self.has_sent = true;
         let (sent, key, attempt) = self.trace_send(envelope, topic);
+        if let Some(inputs) = &mut self.inputs {
+            inputs.on_send(sent, envelope.message);
+        }
         if !(self.capture.is_some() && self.capture_message(&envelope)) {
             self.schedule_deliveries(envelope, sent, topic, key, attempt, faults);
         }

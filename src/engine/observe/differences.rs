@@ -80,14 +80,6 @@ impl FieldChange {
         }
     }
 
-    /// If a list has gained items at its end, returns the index of the first.
-    pub(crate) const fn appended_at(&self) -> Option<usize> {
-        match self.edit {
-            Edit::Items { gained: Some(_), kept, .. } => kept,
-            _ => None,
-        }
-    }
-
     /// Returns whether it changes this field, a part of it, or a struct that contains it.
     pub(crate) fn affects(&self, field: &str) -> bool {
         is_within(&self.field, field) || is_within(field, &self.field)
@@ -434,7 +426,6 @@ mod tests {
         let change = |after| differences("[1, 2, 3]", after, &[]).remove(0);
         assert_eq!(["[1]", "[1, 4]"].map(|after| change(after).truncated_to()), [Some(1); 2]);
         assert_eq!(["[2, 3]", "[1, 2, 3, 4]"].map(|after| change(after).truncated_to()), [None; 2]);
-        assert_eq!(change("[1, 2, 3, 4]").appended_at(), Some(3));
     }
 
     #[test]

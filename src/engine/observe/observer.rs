@@ -187,6 +187,12 @@ impl Observer {
         self.emitted_keys.get(&key).is_some()
     }
 
+    /// Forgets the keys of the facts so far, and the signals that no checker has received.
+    pub(crate) fn forget_emissions(&mut self) {
+        self.emitted_keys.clear();
+        self.signals.clear();
+    }
+
     /// Lends the empty fact buffer, to be handed back with [`Self::return_fact_buffer`].
     pub(crate) fn take_fact_buffer(&mut self) -> Facts {
         std::mem::take(&mut self.fact_buffer)

@@ -80,6 +80,9 @@ impl<P: Protocol> Core<PayloadStore<P>> {
         if end.has_crashed {
             self.record_interruption();
         }
+        if let Some(inputs) = &mut self.inputs {
+            inputs.on_handler_end(node, end);
+        }
         let surroundings = Surroundings {
             catalog: &self.catalog,
             runtimes: &self.runtimes,
@@ -123,6 +126,7 @@ impl Core {
 
     #[cold]
     fn report_progress(&mut self, progress: Progress) {
+        self.log_progress(progress);
         let surroundings = Surroundings {
             catalog: &self.catalog,
             runtimes: &self.runtimes,

@@ -46,6 +46,7 @@ use crate::{
             work::{Work, WorkNote},
         },
         prelude::*,
+        replay::inputs::InputLog,
         storage::node_storage::NodeStorage,
         untimed::capture::EffectCapture,
     },
@@ -90,6 +91,8 @@ pub(crate) struct Core<S: ?Sized = dyn Payloads> {
     /// Whether a message or response has left since those were last told. Valid only if watched.
     pub(crate) has_sent: bool,
     pub(crate) changes: Option<Box<ChangeRecorder>>,
+    /// Present only in a world whose turns are replayed.
+    pub(crate) inputs: Option<Box<InputLog>>,
     /// Whether any node runs handlers concurrently, or has ever taken a disk handle.
     pub(crate) has_sessions: bool,
     /// Whether each handler is named to a watchdog; see `progress.rs`.
@@ -144,6 +147,7 @@ impl<P: Protocol> Core<PayloadStore<P>> {
             is_watched: false,
             has_sent: false,
             changes: None,
+            inputs: None,
             has_sessions,
             announces_handlers,
             has_prologue: has_sessions || announces_handlers,

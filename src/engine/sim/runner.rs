@@ -48,6 +48,7 @@ use crate::{
             trace::{Recording, Trace, TraceEntry},
         },
         prelude::*,
+        replay::handlers::ReplaySource,
         untimed::{NodeStepper, UntimedDriver, UntimedOptions},
     },
 };
@@ -245,6 +246,11 @@ pub trait Simulation {
     #[doc(hidden)]
     fn take_changes(&mut self) -> Changes {
         Changes::default()
+    }
+    /// Returns what a replay of its runs needs.
+    #[doc(hidden)]
+    fn replay_source(&self) -> ReplaySource {
+        ReplaySource::default()
     }
     /// Cleans up after a handler that has panicked, and completes the recording.
     #[doc(hidden)]
@@ -535,6 +541,9 @@ impl<P: Protocol> Simulation for World<P> {
     }
     fn take_changes(&mut self) -> Changes {
         self.core.changes.take().map(|recorder| recorder.changes).unwrap_or_default()
+    }
+    fn replay_source(&self) -> ReplaySource {
+        ReplaySource::of(self)
     }
     fn clear_wreckage(&mut self) {
         Self::clear_wreckage(self);

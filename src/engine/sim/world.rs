@@ -40,6 +40,7 @@ use crate::engine::{
         watch::{HandlerEnd, Progress},
     },
     prelude::*,
+    replay::inputs::Input,
 };
 use std::sync::{
     Arc,
@@ -461,7 +462,7 @@ impl<P: Protocol> World<P> {
     fn handle_request(&mut self, node: NodeId, op: OpId) {
         let Some(after_triggers) = self.core.begin_request(node, op) else { return };
         let operation = self.core.clients.entry(op).operation;
-        self.run_handler(node, "on_request", [u64::from(op.0), 1], |state, ctx| {
+        self.run_handler(node, Input::Request(op), [u64::from(op.0), 1], |state, ctx| {
             state.on_request(op, operation, ctx);
         });
         self.core.end_event(after_triggers);
@@ -479,11 +480,12 @@ impl<P: Protocol> World<P> {
         let Envelope { from, to, label, digest, message, .. } = envelope;
         let endpoints = (to.into(), from.into());
         let payload = Payload::Message(message);
+        let input = Input::Message { from, message, sent: self.core.cause };
         self.core.cause =
             self.core.trace_payload(TraceKind::Deliver, endpoints, label, digest, payload);
         let role = self.core.role(from);
         self.core.observer.counters_mut().message(role, label).delivered += 1;
-        self.run_handler(to, "on_message", [digest, 2], |state, ctx| {
+        self.run_handler(to, input, [digest, 2], |state, ctx| {
             state.on_message(from, ctx.payloads().messages.take(message.0), ctx);
         });
     }
@@ -495,7 +497,7 @@ impl<P: Protocol> World<P> {
     }
 
     fn run_timer_handler(&mut self, node: NodeId, timer: TimerSlot, content: u64) {
-        self.run_handler(node, "on_timer", [content, 3], |state, ctx| {
+        self.run_handler(node, Input::Timer(timer), [content, 3], |state, ctx| {
             state.on_timer(ctx.payloads().timers.take(timer.0), ctx);
         });
     }
@@ -512,7 +514,7 @@ impl<P: Protocol> World<P> {
     /// Runs the boot handler, with the fault triggers around it.
     fn run_boot_handler(&mut self, node: NodeId) {
         let Some(after_triggers) = self.core.begin_boot(node) else { return };
-        self.run_handler(node, "on_boot", [0, 4], Protocol::on_boot);
+        self.run_handler(node, Input::Boot, [0, 4], Protocol::on_boot);
         self.core.end_event(after_triggers);
     }
 
@@ -521,7 +523,7 @@ impl<P: Protocol> World<P> {
     fn run_handler(
         &mut self,
         node: NodeId,
-        name: &'static str,
+        input: Input,
         event_key: [u64; 2],
         handler: impl FnOnce(&mut P, &mut Ctx<'_, P>),
     ) {
@@ -531,7 +533,8 @@ impl<P: Protocol> World<P> {
         let has_prologue = self.core.has_prologue;
         let mut ctx = Ctx::new(node, self.config.as_ref(), &mut self.core);
         if has_prologue {
-            ctx.run_prologue(name, event_key[0]);
+            ctx.core().log_input(node, input);
+            ctx.run_prologue(input.handler(), event_key[0]);
         }
         let guard = PanicGuard { node, wreckage: &mut self.wreckage };
         handler(&mut self.states[usize::from(node.0)], &mut ctx);

@@ -310,6 +310,11 @@ impl NodeStorage {
         self.wipes
     }
 
+    /// Restores the number of wipes, for a replay.
+    pub(crate) fn set_wipes(&mut self, wipes: u16) {
+        self.wipes = wipes;
+    }
+
     pub(crate) fn assert_invariants(&self) {
         self.log.assert_invariants();
     }

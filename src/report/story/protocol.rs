@@ -66,7 +66,16 @@ impl<'a> ProtocolSlice<'a> {
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate> {
-        self.slice.vertices.values().filter_map(|path| self.candidate(path)).collect()
+        let worded = self
+            .slice
+            .vertices
+            .values()
+            .filter_map(|path| Some(self.candidate(path)?.required_if(self.is_required(path))));
+        worded.collect()
+    }
+
+    fn is_required(&self, path: &Path) -> bool {
+        self.slice.required.contains(&path.edge.to)
     }
 
     fn candidate(&self, path: &Path) -> Option<Candidate> {
@@ -254,7 +263,7 @@ impl<'a> ProtocolSlice<'a> {
         let run = graph.run;
         let send = graph.turns.send(receipt).unwrap_or(receipt);
         let mark = self.message_mark(receipt);
-        let is_own = graph.is_on_subject(receipt.event);
+        let is_own = graph.is_on_subject(receipt.event) || self.is_required(path);
 
         let [receiver, sender] = [receipt.who, receipt.peer].map(|it| run.catalog.endpoint(it));
         let arrival = format!("{receiver} received {}", self.content(receipt));
@@ -365,7 +374,8 @@ impl<'a> ProtocolSlice<'a> {
         let text = format!("{}'s {label}", run.catalog.endpoint(timer.who));
         let mark = Shape::Note(timer.who).mark(timer.at, &label);
         let step = Step::new(node_at(run, timer.who), &text, mark).in_event(timer.event);
-        let is_implied = !outputs.is_empty() || !self.graph.is_on_subject(timer.event);
+        let is_implied = !outputs.is_empty()
+            || !(self.graph.is_on_subject(timer.event) || self.is_required(path));
         Some(Candidate::on(path, step).implied_if(is_implied))
     }
 

@@ -50,8 +50,7 @@ pub(crate) struct Candidate {
     /// Its distance from the witness. A required step from outside the causal graph has none, and takes
     /// no room from the context.
     distance: Option<u32>,
-    /// Whether every story has it. Any other step is context.
-    is_required: bool,
+    need: Need,
     /// Whether the edge to it shows something going wrong.
     is_anomaly: bool,
     pub(super) form: Form,
@@ -61,6 +60,15 @@ pub(crate) struct Candidate {
     is_alone: bool,
     /// The request, if the step shows a response.
     pub(super) request: Option<Request>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    /// Another line says as much, such as the fact that a message has caused.
+    Implied,
+    /// It is told if there is room.
+    Context,
+    Required,
 }
 
 /// How the sentence of a step follows from its marks, so that several nodes can share it.
@@ -112,7 +120,7 @@ impl Candidate {
             step,
             vertices: Vec::from_iter(vertex),
             distance: None,
-            is_required: false,
+            need: Need::Context,
             is_anomaly: false,
             form: Form::Fixed,
             count: 1,
@@ -138,7 +146,16 @@ impl Candidate {
     }
 
     pub(super) fn required(self) -> Self {
-        Self { is_required: true, ..self }
+        Self { need: Need::Required, ..self }
+    }
+
+    /// Requires it unless another line implies it.
+    pub(super) fn required_if(self, is_needed: bool) -> Self {
+        if is_needed && self.need != Need::Implied { self.required() } else { self }
+    }
+
+    fn is_required(&self) -> bool {
+        self.need == Need::Required
     }
 
     /// Moves it further from the witness.
@@ -147,7 +164,7 @@ impl Candidate {
     }
 
     pub(super) fn implied_if(self, is_implied: bool) -> Self {
-        self.further(if is_implied { IMPLIED } else { 0 })
+        if is_implied { Self { need: Need::Implied, ..self.further(IMPLIED) } } else { self }
     }
 
     pub(super) const fn distance(&self) -> Option<u32> {
@@ -195,7 +212,7 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
             first.step.ending.clone_from(&step.ending);
         }
         first.distance = first.distance.into_iter().chain(candidate.distance).min();
-        first.is_required |= candidate.is_required;
+        first.need = first.need.max(candidate.need);
         first.vertices.extend(candidate.vertices);
         first.count += 1;
     }
@@ -213,7 +230,7 @@ pub(super) struct Selected {
 pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> Selected {
     let candidates = fold(without_duplicates(candidates));
     let mut chosen: Set<usize> =
-        (0..candidates.len()).filter(|index| candidates[*index].is_required).collect();
+        (0..candidates.len()).filter(|index| candidates[*index].is_required()).collect();
     let required = Size::of(run, &candidates, &chosen);
     let mut size = required;
     let mut untold = Vec::new();
@@ -249,7 +266,7 @@ fn without_duplicates(candidates: Vec<Candidate>) -> Vec<Candidate> {
     let mut owners = BTreeMap::<Vertex, usize>::new();
     for candidate in candidates {
         if let Some(owner) = candidate.vertices.iter().find_map(|vertex| owners.get(vertex)) {
-            distinct[*owner].is_required |= candidate.is_required;
+            distinct[*owner].need = distinct[*owner].need.max(candidate.need);
         } else {
             owners.extend(candidate.vertices.iter().map(|vertex| (*vertex, distinct.len())));
             distinct.push(candidate);
@@ -263,7 +280,7 @@ fn context_by_rank(candidates: &[Candidate]) -> Vec<usize> {
     let last_cited = candidates.iter().rfind(|it| it.step.kind == StepKind::Evidence);
     let violated_at = last_cited.map_or(Time::MAX, |cited| cited.step.at);
     let mut ranked: Vec<usize> =
-        (0..candidates.len()).filter(|index| !candidates[*index].is_required).collect();
+        (0..candidates.len()).filter(|index| !candidates[*index].is_required()).collect();
     ranked.order_by_key(|index| {
         let Candidate { step, distance, form, is_anomaly, .. } = &candidates[*index];
         let gap = step.at.as_nanos().abs_diff(violated_at.as_nanos());
@@ -291,7 +308,7 @@ struct Size {
 impl Size {
     fn of(run: &Run, candidates: &[Candidate], chosen: &Set<usize>) -> Self {
         let steps = chosen.iter().map(|index| &candidates[*index]);
-        let lines = lines(run, steps.filter(|it| it.distance.is_some() || !it.is_required));
+        let lines = lines(run, steps.filter(|it| it.distance.is_some() || !it.is_required()));
         let faults = lines.iter().map(|line| &line[0].step).filter(|it| it.kind == StepKind::Fault);
         let lasting_faults = faults.clone().filter(|fault| fault.is_lasting_fault()).count();
         Self { lines: lines.len(), lasting_faults, message_faults: faults.count() - lasting_faults }

@@ -13,6 +13,7 @@ use super::{TraceEntry, finding::Finding, host_notes::HostNote};
 use crate::{
     base::payload_fields::PayloadFields,
     engine::{
+        api::declarations::Attachment,
         faults::script::{Injection, MessageKey},
         observe::{
             changes::{Changes, StateChange},
@@ -89,6 +90,8 @@ pub(crate) struct RunDetails {
     /// What the last handlers before a violation changed, in order. `None` unless the protocol is a
     /// user's and the run is recorded in full.
     pub(crate) changes: Option<Changes>,
+    /// What the slices of its violations need, unless the run is not recorded in full.
+    pub(crate) slicer: Attachment,
     /// The finding of each violated property. It needs only the signals of the run, not its trace.
     pub(crate) findings: Vec<(&'static str, Finding)>,
     /// The violated property that every report of the run leads with.

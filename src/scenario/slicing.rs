@@ -1,0 +1,185 @@
+//! Finds by experiment the turns that a safety violation or a panic needs.
+//!
+//! ```text
+//!   run ──replay──▶ `goal`: the same violation ──`search`──▶ the turns that it needs
+//!                                               ──`absences`──▶ the messages that would have prevented it
+//! ```
+//!
+//! Which fields a handler reads is unknown, but a rerun without an earlier turn shows whether it needs that
+//! one. Each experiment is judged by the real invariant or checker. A run is sliced when its story is
+//! first told, so a search pays nothing for the failures that it does not print.
+//!
+//! Limits: the slice is minimal only for the omissions that were tried. A property of the run's end is
+//! not sliced, because a repair that an experiment leaves out looks like one that never comes.
+
+mod absences;
+mod goal;
+mod search;
+
+pub(crate) use absences::Absence;
+
+use super::run::{PANIC, Run};
+use crate::{
+    base::ids::EventId,
+    checkers::{FindingKind, Witness},
+    engine::{
+        api::declarations::Attachment,
+        observe::trace::TraceKind,
+        replay::{Extent, Obstacle, Replay, handlers::ReplaySource},
+        sim::progress::is_hang,
+    },
+    scenario::prelude::*,
+};
+use goal::Goal;
+use search::Search;
+use std::{
+    panic::AssertUnwindSafe,
+    sync::{Arc, OnceLock},
+};
+
+/// The number of turns before a violation beyond which the first replay alone would take too long.
+const TURNS_MAX: usize = 50_000;
+
+/// What experiments have shown about a violation. A turn is identified by the event of its input.
+#[derive(Clone, Debug)]
+pub(crate) struct Sliced {
+    /// The handlers and crashes that suffice for the violation, in order, with the first boots.
+    pub(crate) turns: Vec<EventId>,
+    pub(crate) absences: Vec<Absence>,
+    /// The turns that would have prevented the violation if their clocks had shown an earlier time.
+    pub(crate) timed: Vec<EventId>,
+}
+
+/// Why a violation is not sliced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unsliced {
+    /// A `System` has edges for its reads, and needs no experiments.
+    System,
+    Program,
+    Files,
+    /// The property is about the run's end, or about a deadline.
+    End,
+    TooLong,
+    /// The replay of all turns does not give the violation.
+    ReplayDiffers,
+    /// The run is not recorded in full, or its simulation offers no replay.
+    NoReplay,
+}
+
+impl Unsliced {
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            Self::System => "system",
+            Self::Program => "program",
+            Self::Files => "files",
+            Self::End => "end_of_run",
+            Self::TooLong => "too_long",
+            Self::ReplayDiffers => "replay_differs",
+            Self::NoReplay => "no_replay",
+        }
+    }
+}
+
+impl From<Obstacle> for Unsliced {
+    fn from(obstacle: Obstacle) -> Self {
+        match obstacle {
+            Obstacle::Files => Self::Files,
+            Obstacle::TooLong => Self::TooLong,
+            Obstacle::Differs => Self::ReplayDiffers,
+        }
+    }
+}
+
+pub(super) type NewChecker = Arc<dyn Fn() -> Box<dyn Checker> + Send + Sync>;
+
+/// What a finished run keeps in order to slice its violations later.
+struct Slicer {
+    source: ReplaySource,
+    violations: Vec<Violation>,
+}
+
+struct Violation {
+    property: &'static str,
+    /// `None` for an invariant or a panic.
+    checker: Option<NewChecker>,
+    sliced: OnceLock<Result<Sliced, Unsliced>>,
+}
+
+/// Returns the value of `RunDetails::slicer` for a run that violates these properties.
+pub(super) fn prepare(
+    source: ReplaySource,
+    violated: Vec<(&'static str, Option<NewChecker>)>,
+) -> Attachment {
+    if source.is_empty() {
+        return Attachment::default();
+    }
+    let violations = violated
+        .into_iter()
+        .map(|(property, checker)| Violation { property, checker, sliced: OnceLock::new() })
+        .collect();
+    // It has only immutable settings, and results that are set once.
+    Attachment::new(AssertUnwindSafe(Slicer { source, violations }))
+}
+
+impl Run {
+    /// Returns the slice of a violated property. The first call makes the experiments.
+    pub(crate) fn sliced(&self, property: &str) -> Result<&Sliced, Unsliced> {
+        if self.catalog.is_system() {
+            return Err(Unsliced::System);
+        }
+        if self.finding(property).kind != FindingKind::Occurred {
+            return Err(Unsliced::End);
+        }
+        if self.catalog.runs_program {
+            return Err(Unsliced::Program);
+        }
+        if self.entries.iter().any(|entry| entry.kind == TraceKind::FileWrite) {
+            return Err(Unsliced::Files);
+        }
+        let slicer = self.details().slicer.get::<AssertUnwindSafe<Slicer>>();
+        let slicer = slicer.filter(|_| !cfg!(playground_module)).ok_or(Unsliced::NoReplay)?;
+        let violation = slicer.violations.iter().find(|it| it.property == property);
+        let violation = violation.ok_or(Unsliced::NoReplay)?;
+        let sliced = violation.sliced.get_or_init(|| slice(self, &slicer.source, violation));
+        sliced.as_ref().map_err(|reason| *reason)
+    }
+}
+
+fn slice(run: &Run, source: &ReplaySource, violation: &Violation) -> Result<Sliced, Unsliced> {
+    let property = violation.property;
+    let result = run.judgements.iter().find(|result| result.property == property);
+    let Some(result @ CheckResult { verdict: Verdict::Violated(witness), .. }) = result else {
+        return Err(Unsliced::NoReplay);
+    };
+    if property == PANIC && (is_hang(&witness.sentence) || !run.details().has_wrecked_node) {
+        return Err(Unsliced::NoReplay);
+    }
+
+    let is_invariant = property != PANIC && violation.checker.is_none();
+    let extent = Extent {
+        seed: run.seed,
+        until: last_evidence(witness).ok_or(Unsliced::End)?,
+        turns_max: TURNS_MAX,
+        invariant: is_invariant.then_some(property),
+    };
+    let mut replay = Replay::of(source, extent)?;
+    let checker = violation.checker.as_ref().map(|new| new());
+    let goal = Goal::of(run, (result, witness), checker, &mut replay)?;
+    let mut search = Search::new(replay, goal);
+    let kept = search.needed_turns()?;
+
+    let absences = search.absences(&kept);
+    let timed = search.timed_turns(&kept);
+    let turns = search.replay.turns();
+    Ok(Sliced {
+        turns: kept.iter().map(|turn| turns[*turn].event).collect(),
+        absences,
+        timed: timed.into_iter().map(|turn| turns[turn].event).collect(),
+    })
+}
+
+/// Returns the time and the id of the last event that a witness cites.
+fn last_evidence(witness: &Witness) -> Option<(Time, EventId)> {
+    let citations = witness.citations.iter();
+    Some((citations.clone().map(|it| it.at).max()?, citations.map(|it| it.event).max()?))
+}

@@ -1,0 +1,129 @@
+//! Finds what a violation needs although it is no turn: a message that did not come, and the time.
+//!
+//! ```text
+//!   slice + a message that was lost, overtaken or forgotten ──no violation──▶ its absence is a cause
+//!   slice + an earlier clock for one turn ────────────────────no violation──▶ that turn's time is a cause
+//! ```
+//!
+//! A slice leaves out a lost message just as it leaves out an idle one, so only adding it tells them apart.
+
+use super::search::Search;
+use crate::{
+    base::{ids::EventId, table::Set, table::Table},
+    engine::replay::{Change, Link, inputs::Input},
+    scenario::prelude::*,
+};
+
+/// The work for these experiments, in the units of the search.
+const WORK_MAX: u64 = 100_000;
+/// The number of omitted turns through which a kept one may have caused a missing message.
+const HOPS_MAX: usize = 3;
+
+/// A message that would have prevented the violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Absence {
+    /// It was lost, or it had not arrived by its receiver's next turn in the slice, if there is one.
+    Undelivered { send: EventId, missed_by: Option<EventId> },
+    /// A crash of its sender has prevented it.
+    Unsent { crash: EventId },
+    /// It has arrived, but its receiver has then crashed.
+    Forgotten { receipt: EventId, crash: EventId },
+}
+
+impl Search {
+    /// Returns the first absence that matters of each type of message from one node to another.
+    pub(super) fn absences(&mut self, kept: &Set<usize>) -> Vec<Absence> {
+        let work_max = self.replay.work + WORK_MAX;
+        let mut receipts = Table::new();
+        for turn in 0..self.replay.turns().len() {
+            if let Some(link) = self.replay.message_of(turn) {
+                let first = receipts.or_insert_with(link, || turn);
+                *first = if kept.contains(&turn) { turn } else { *first };
+            }
+        }
+
+        let mut found = Set::new();
+        let mut absences = Vec::new();
+        for sender in 0..kept.iter().next_back().copied().unwrap_or(0) {
+            let Some(extended) = self.with_sender(kept, sender) else { continue };
+            let from = self.replay.turns()[sender].node;
+            for (link, to, label) in self.replay.messages_from(sender).collect::<Vec<_>>() {
+                if work_max < self.replay.work || found.contains(&(from, to, label)) {
+                    continue;
+                }
+                if let Some(absence) = self.absence_of(kept, link, to, receipts.get(&link).copied())
+                    && !self.is_violated(0, &extended, Some(Change::Deliver(link)))
+                    && self.is_violated(0, &extended, None)
+                {
+                    found.insert((from, to, label));
+                    absences.push(absence);
+                }
+            }
+        }
+        absences
+    }
+
+    /// Adds a turn to a slice, with the messages that lead to it, if a kept turn has caused it.
+    fn with_sender(&self, kept: &Set<usize>, sender: usize) -> Option<Set<usize>> {
+        let mut added = Vec::new();
+        let mut turn = sender;
+        while !kept.contains(&turn) {
+            added.push(turn);
+            turn = self.replay.message_of(turn).filter(|_| added.len() <= HOPS_MAX)?.turn;
+        }
+        Some(kept.iter().copied().chain(added).collect())
+    }
+
+    /// Returns how a message has missed its receiver, unless it has simply arrived and made no difference.
+    fn absence_of(
+        &mut self,
+        kept: &Set<usize>,
+        link: Link,
+        to: NodeId,
+        receipt: Option<usize>,
+    ) -> Option<Absence> {
+        let turns = self.replay.turns();
+        if receipt.is_some_and(|turn| kept.contains(&turn)) {
+            return None;
+        }
+        let next = kept.iter().copied().find(|turn| link.turn < *turn && turns[*turn].node == to);
+        if let Some(receipt) = receipt.filter(|receipt| next.is_none_or(|next| *receipt < next)) {
+            let crash = self.next_crash(receipt).filter(|it| next.is_none_or(|next| *it < next))?;
+            let [receipt, crash] = [receipt, crash].map(|turn| turns[turn].event);
+            return Some(Absence::Forgotten { receipt, crash });
+        }
+
+        let missed_by = next.map(|turn| turns[turn].event);
+        let crash = self.next_crash(link.turn).map(|turn| turns[turn].event);
+        match self.replay.send_event(link) {
+            Some(send) => Some(Absence::Undelivered { send, missed_by }),
+            None => crash.filter(|_| receipt.is_none()).map(|crash| Absence::Unsent { crash }),
+        }
+    }
+
+    /// Returns the first crash of a turn's node after that turn.
+    fn next_crash(&self, turn: usize) -> Option<usize> {
+        let turns = self.replay.turns();
+        (turn..turns.len()).find(|it| {
+            turns[*it].node == turns[turn].node && matches!(turns[*it].input, Input::Crash)
+        })
+    }
+
+    /// Returns the turns that prevent the violation if they get the time of their node's first kept turn.
+    pub(super) fn timed_turns(&mut self, kept: &Set<usize>) -> Vec<usize> {
+        let work_max = self.replay.work + WORK_MAX;
+        let mut first_times = Table::new();
+        let mut timed = Vec::new();
+        for &index in kept.iter().skip(self.replay.started()) {
+            let turn = &self.replay.turns()[index];
+            let (at, first) = (turn.at, *first_times.or_insert_with(turn.node, || turn.at));
+            if first < at
+                && self.replay.work < work_max
+                && !self.is_violated(0, kept, Some(Change::Time(index, first)))
+            {
+                timed.push(index);
+            }
+        }
+        timed
+    }
+}

@@ -1,0 +1,171 @@
+//! Decides whether an experiment shows the same violation as the run.
+//!
+//! ```text
+//!   panic       the last turn panics with the same words
+//!   invariant   it is false, and the turns that its witness cites are taken
+//!   checker     it reports the same kind of failure, and cites the same requests and turns
+//! ```
+//!
+//! Numbers may differ, because a turn that is left out may have raised a counter.
+
+use super::Unsliced;
+use crate::{
+    base::{ids::EventId, table::Set},
+    checkers::{EndOfRun, Witness},
+    engine::{
+        observe::trace::TraceKind,
+        replay::{Experiment, Outcome, Replay, quietly},
+        sim::{
+            progress::Section,
+            runner::{RunSummary, StopReason},
+        },
+    },
+    scenario::{
+        plan::feed,
+        prelude::*,
+        run::{PANIC, Run},
+    },
+};
+
+pub(super) struct Goal {
+    judge: Judge,
+    /// The turns that every slice has.
+    pub(super) roots: Set<usize>,
+}
+
+enum Judge {
+    /// With the words of its message.
+    Panic(String),
+    /// With the words of its message, if its fingerprint depends on them.
+    Invariant(Option<String>),
+    Checker(CheckerJudge, Evidence),
+}
+
+struct CheckerJudge {
+    checker: Box<dyn Checker>,
+    property: &'static str,
+    end: RunSummary,
+    /// Whether the fingerprint of a violation without a kind depends on its words.
+    is_users: bool,
+}
+
+/// What identifies a checker's violation.
+#[derive(PartialEq, Eq)]
+struct Evidence {
+    kind: String,
+    events: Set<EventId>,
+}
+
+impl Goal {
+    /// Fails unless the replay of all turns shows the run's violation.
+    pub(super) fn of(
+        run: &Run,
+        (result, witness): (&CheckResult, &Witness),
+        checker: Option<Box<dyn Checker>>,
+        replay: &mut Replay,
+    ) -> Result<Self, Unsliced> {
+        let last = replay.turns().len() - 1;
+        let only_last = Set::from_iter([last]);
+        let whole = Experiment { start: last, kept: &only_last, change: None, lists_fields: false };
+        let outcome = replay.run(&whole).ok_or(Unsliced::ReplayDiffers)?;
+
+        let judge = if result.property == PANIC {
+            Judge::Panic(words(outcome.panic.as_ref().ok_or(Unsliced::ReplayDiffers)?))
+        } else if let Some(checker) = checker {
+            let now = replay.turns()[last].at;
+            let outcome_of_run = StopReason::LimitReached;
+            let end =
+                RunSummary { outcome: outcome_of_run, quiet_at: now, progress_at: now, ..run.end };
+            let is_users = !is_built_in(result.property);
+            let mut judge = CheckerJudge { checker, property: result.property, end, is_users };
+            // Without the signals of the run's end, a checker of the final state finds nothing.
+            let evidence = judge.evidence(replay, &whole, &outcome).ok_or(Unsliced::End)?;
+            let recorded = judge.evidence_of(result).expect("the property is violated");
+            if evidence.kind != recorded.kind
+                || cited_requests(run, &evidence) != cited_requests(run, &recorded)
+            {
+                return Err(Unsliced::ReplayDiffers);
+            }
+            Judge::Checker(judge, evidence)
+        } else {
+            let (_, message) = outcome.violation.ok_or(Unsliced::ReplayDiffers)?;
+            Judge::Invariant(result.failure_kind().is_none().then(|| words(&message)))
+        };
+
+        let cited: Vec<EventId> = match &judge {
+            Judge::Checker(_, evidence) => evidence.events.iter().copied().collect(),
+            _ => witness.citations.iter().map(|citation| citation.event).collect(),
+        };
+        let roots = cited.into_iter().filter_map(|event| turn_of(replay, event)).collect();
+        Ok(Self { judge, roots })
+    }
+
+    pub(super) fn is_reached(
+        &mut self,
+        replay: &mut Replay,
+        experiment: &Experiment<'_>,
+        outcome: &Outcome,
+    ) -> bool {
+        match &mut self.judge {
+            Judge::Panic(wanted) => outcome.panic.as_ref().is_some_and(|it| words(it) == *wanted),
+            Judge::Invariant(wanted) => outcome.violation.as_ref().is_some_and(|(_, message)| {
+                wanted.as_ref().is_none_or(|wanted| words(message) == *wanted)
+            }),
+            Judge::Checker(judge, wanted) => {
+                judge.evidence(replay, experiment, outcome).as_ref() == Some(wanted)
+            }
+        }
+    }
+}
+
+impl CheckerJudge {
+    fn evidence(
+        &mut self,
+        replay: &mut Replay,
+        experiment: &Experiment<'_>,
+        outcome: &Outcome,
+    ) -> Option<Evidence> {
+        let _section = self.is_users.then(Section::of_users_code);
+        let signals = replay.signals(experiment, outcome);
+        let history = replay.history(&signals);
+        let end = EndOfRun { end: &self.end, waiting: &[], history: &history };
+        let results = quietly(|| {
+            self.checker.reset();
+            feed(self.checker.as_mut(), &signals);
+            self.checker.finish(&end)
+        });
+        self.evidence_of(results.ok()?.iter().find(|result| result.property == self.property)?)
+    }
+
+    fn evidence_of(&self, result: &CheckResult) -> Option<Evidence> {
+        let Verdict::Violated(witness) = &result.verdict else { return None };
+        let kind = match result.failure_kind() {
+            Some(kind) => kind.to_owned(),
+            None if self.is_users => words(&witness.sentence),
+            None => String::new(),
+        };
+        Some(Evidence { kind, events: witness.citations.iter().map(|it| it.event).collect() })
+    }
+}
+
+fn is_built_in(property: &str) -> bool {
+    let checks = crate::checkers::all();
+    checks.iter().flat_map(|check| check.properties).any(|known| known.name == property)
+}
+
+/// Returns the cited events that invoke or end a request.
+fn cited_requests(run: &Run, evidence: &Evidence) -> Vec<EventId> {
+    let entries = evidence.events.iter().filter_map(|event| run.entry(*event));
+    let of_clients = entries.filter(|it| matches!(it.kind, TraceKind::Invoke | TraceKind::End));
+    of_clients.map(|entry| entry.event).collect()
+}
+
+/// Returns the turn that begins with an event, or whose response ends a request with it.
+fn turn_of(replay: &Replay, event: EventId) -> Option<usize> {
+    let own = replay.turns().iter().position(|turn| turn.event == event);
+    own.or_else(|| replay.answer_at(event))
+}
+
+fn words(message: &str) -> String {
+    message.chars().filter(|letter| letter.is_alphabetic()).collect()
+}
