@@ -23,6 +23,7 @@ mod roots;
 mod sliced;
 pub(crate) mod states;
 pub(crate) mod subjects;
+mod summary;
 mod symptoms;
 pub(crate) mod turns;
 
@@ -33,8 +34,12 @@ use crate::{
     causality::prelude::*,
     checkers::{Citation, FindingKind, Witness},
     engine::events::operations::OpOutcome,
-    scenario::{run::PANIC, slicing::Unsliced},
+    scenario::{
+        run::PANIC,
+        slicing::{Sliced, Unsliced},
+    },
 };
+use sliced::Steps;
 use subjects::Subject;
 use turns::{Statement, Turns};
 
@@ -68,6 +73,8 @@ pub(crate) struct ProtocolGraph<'a> {
     horizon: Time,
     /// The input of the last handler of a run that has panicked.
     pub(crate) last_input: Option<EventId>,
+    /// What experiments have shown about the violation, or why there were none.
+    sliced: Result<&'a Sliced, Unsliced>,
 }
 
 impl<'a> ProtocolGraph<'a> {
@@ -94,6 +101,7 @@ impl<'a> ProtocolGraph<'a> {
                 || run.catalog.invariants.iter().any(|it| it.name == property),
             horizon: horizon.unwrap_or(Time::MAX),
             last_input: witness.citations.first().filter(|_| property == PANIC).map(|it| it.event),
+            sliced: run.sliced(property),
         };
 
         for (index, citation) in witness.citations.iter().enumerate().rev() {
@@ -118,17 +126,13 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// Returns the steps of a violation, and how they were selected.
-    pub(crate) fn slice(&self, property: &str) -> (Slice, Method) {
-        let (required, mut roots, method) = match self.run.sliced(property) {
-            Ok(sliced) => {
-                let (required, context) = self.sliced_steps(sliced);
-                (required, context, Method::Experiment)
-            }
+    pub(crate) fn slice(&self) -> (Slice, Method) {
+        let (Steps { required, context: mut roots }, method) = match self.sliced {
+            Ok(sliced) => (self.sliced_steps(sliced), Method::Experiment),
             Err(reason) if self.needs_causal_past(reason) => {
-                let (required, context) = self.past_steps();
-                (required, context, Method::CausalPast(reason))
+                (self.past_steps(), Method::CausalPast(reason))
             }
-            Err(reason) => (Vec::new(), Vec::new(), Method::Nearest(reason)),
+            Err(reason) => (Steps::default(), Method::Nearest(reason)),
         };
 
         let mut slice = match method {
@@ -141,6 +145,15 @@ impl<'a> ProtocolGraph<'a> {
         };
         required.into_iter().for_each(|vertex| slice.require(vertex));
         (slice, method)
+    }
+
+    pub(crate) const fn is_sliced(&self) -> bool {
+        self.sliced.is_ok()
+    }
+
+    /// Returns whether an earlier time on the clock of a turn would have prevented the violation.
+    pub(crate) fn depends_on_clock(&self, input: EventId) -> bool {
+        self.sliced.is_ok_and(|sliced| sliced.timed.contains(&input))
     }
 
     /// Returns whether only the whole causal past is sure to have the causes. Facts name their subjects,

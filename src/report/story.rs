@@ -199,7 +199,7 @@ impl<'a> Draft<'a> {
         }
 
         let graph = ProtocolGraph::of(run, faults, property, witness);
-        let (slice, method) = graph.slice(property);
+        let (slice, method) = graph.slice();
         let candidates = ProtocolSlice::new(&graph, &slice, wording, property).candidates();
         let room = if graph.follows_states() { &STATE_ROOM[..] } else { &ROOM };
         let circumstances = Circumstances::with_symptom(graph.symptom(&slice));

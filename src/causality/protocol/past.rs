@@ -10,7 +10,7 @@
 //!
 //! Limits: it reaches back only as far as the changes of the handlers were recorded.
 
-use super::ProtocolGraph;
+use super::{ProtocolGraph, sliced::Steps};
 use crate::causality::{faults::node_at, prelude::*};
 use std::collections::BTreeMap;
 
@@ -19,13 +19,13 @@ const FIRST_TURNS: usize = 1;
 const LAST_TURNS: usize = 2;
 
 impl<'a> ProtocolGraph<'a> {
-    /// Returns the steps of the folded past, and the edges to the faults that may explain them.
-    pub(super) fn past_steps(&self) -> (Vec<Vertex>, Vec<Edge>) {
-        let inputs = self.folded_past(&self.cited_turns());
-        let losses = inputs.iter().filter_map(|input| self.lost_neighbour(input));
-        let losses: Vec<Edge> = losses.map(|loss| EdgeKind::SameSubject.to(loss)).collect();
-        let (required, context) = self.steps_of_turns(inputs);
-        (required, [context, losses].concat())
+    pub(super) fn past_steps(&self) -> Steps {
+        let mut steps = Steps::default();
+        for input in self.folded_past(&self.cited_turns()) {
+            self.add_turn(input, None, &mut steps);
+            steps.context.extend(self.lost_neighbour(input).map(|it| EdgeKind::MissedWrite.to(it)));
+        }
+        steps
     }
 
     /// Returns the inputs of the turns before these, in order, without the middle of each series.

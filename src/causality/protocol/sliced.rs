@@ -1,17 +1,17 @@
 //! The steps of a violation that experiments have [sliced](crate::scenario::slicing).
 //!
 //! ```text
-//!   kept turn ──▶ the handler │ its request, message or timer, and its facts, records and remarks
+//!   kept turn ──▶ the handler │ `summary`: its request, facts and remarks
 //!   absence ────▶ the loss, and the fault behind it │ the message that was still on its way
 //! ```
 //!
-//! These steps are required. A replay has no pauses and no partitions, so the edges of the graph add the
-//! faults that explain why a turn came late, or a timer came first.
+//! A replay has no pauses and no partitions, so the edges of the graph add the faults that explain why a
+//! message came late, or a timer came first.
 
-use super::{ProtocolGraph, interruptions::is_notable};
+use super::{ProtocolGraph, interruptions::is_notable, summary::Summary};
 use crate::{
     causality::{
-        faults::{FaultKind, node_at},
+        faults::FaultKind,
         prelude::*,
         trace::{arrival_of, index_of},
     },
@@ -19,71 +19,59 @@ use crate::{
     scenario::slicing::{Absence, Sliced},
 };
 
+/// The steps that a story must have, and the edges to those that may help to understand them.
+#[derive(Default)]
+pub(super) struct Steps {
+    pub(super) required: Vec<Vertex>,
+    pub(super) context: Vec<Edge>,
+}
+
 impl ProtocolGraph<'_> {
-    /// Returns the steps that the violation needs, and the edges to the faults that may explain them.
-    pub(super) fn sliced_steps(&self, sliced: &Sliced) -> (Vec<Vertex>, Vec<Edge>) {
-        let inputs = sliced.turns.iter().filter_map(|event| self.run.entry(*event));
-        let (mut required, mut context) = self.steps_of_turns(inputs.collect());
+    pub(super) fn sliced_steps(&self, sliced: &Sliced) -> Steps {
+        let inputs: Vec<_> = sliced.turns.iter().filter_map(|it| self.run.entry(*it)).collect();
+        let summary = (!self.follows_states()).then(|| Summary::of(self, &inputs));
+        let mut steps = Steps::default();
+        for input in inputs {
+            self.add_turn(input, summary.as_ref(), &mut steps);
+        }
         for absence in &sliced.absences {
-            required.extend(self.steps_of_absence(*absence));
+            self.add_absence(*absence, summary.as_ref(), &mut steps);
         }
         for input in sliced.timed.iter().filter_map(|event| self.run.entry(*event)) {
-            context.extend(self.clock_faults(input).map(|fault| EdgeKind::InterruptedBy.to(fault)));
+            steps.required.extend(self.clock_faults(input));
         }
-
-        // A loss says less than the partition or the crash behind it.
-        for vertex in required.clone() {
-            if let Vertex::Fault(index) = vertex {
-                required.extend(self.faults.edges(&self.faults.all[index]).iter().map(|it| it.to));
-            }
-        }
-        (required, context)
-    }
-
-    pub(super) fn steps_of_turns(&self, inputs: Vec<&TraceEntry>) -> (Vec<Vertex>, Vec<Edge>) {
-        let mut required = Vec::new();
-        let mut context = Vec::new();
-        for input in inputs {
-            required.extend(self.steps_of_turn(input));
-            required.extend(self.faults_of_receipt(input));
-            if input.kind == TraceKind::Timer {
-                context.extend(self.faults_behind_timer(input));
-            }
-        }
-        (required, context)
-    }
-
-    /// Returns the steps that tell a turn or a crash.
-    fn steps_of_turn(&self, input: &TraceEntry) -> Vec<Vertex> {
-        let crash = self.faults.crash_before(NodeId(input.who.0), input.event);
-        let mut steps = Vec::new();
-        match input.kind {
-            TraceKind::Crash => return Vec::from_iter(crash.map(|(crash, _)| crash)),
-            TraceKind::Boot => steps.extend(crash.map(|(crash, _)| crash)),
-            _ => {}
-        }
-        if self.follows_states() {
-            steps.push(Vertex::Turn(input.event));
-            return steps;
-        }
-
-        match input.kind {
-            TraceKind::Timer => steps.push(Vertex::Timer(input.event)),
-            TraceKind::Deliver if node_at(self.run, input.peer).is_none() => {
-                let op = self.run.operation(input);
-                let call = self.run.history.iter().position(|call| Some(call.op) == op);
-                steps.extend(call.map(Vertex::Call));
-                steps.extend(self.is_repeated(input).then_some(Vertex::Message(input.event)));
-            }
-            TraceKind::Deliver => steps.push(Vertex::Message(input.event)),
-            _ if crash.is_none() => return steps,
-            _ => {}
-        }
-        // A fact says more than the record that reports it.
-        let own = self.turns.steps(input.event);
-        let has_facts = own.iter().any(|step| matches!(step, Vertex::Fact(_)));
-        steps.extend(own.iter().filter(|step| !(has_facts && matches!(step, Vertex::Record(_)))));
         steps
+    }
+
+    /// Adds a turn or a crash, with the faults that have hit its input.
+    pub(super) fn add_turn(
+        &self,
+        input: &TraceEntry,
+        summary: Option<&Summary<'_>>,
+        steps: &mut Steps,
+    ) {
+        match input.kind {
+            TraceKind::Crash | TraceKind::Boot => {
+                if let Some((crash, _)) = self.faults.crash_before(NodeId(input.who.0), input.event)
+                {
+                    steps.required.extend(self.with_causes(crash));
+                }
+            }
+            TraceKind::Timer => steps.context.extend(self.faults_behind_timer(input)),
+            _ => steps.required.extend(self.faults_of_receipt(input)),
+        }
+        match summary {
+            _ if input.kind == TraceKind::Crash => {}
+            Some(summary) => summary.add_turn(input, steps),
+            None => steps.required.push(Vertex::Turn(input.event)),
+        }
+    }
+
+    /// Returns a fault, and the faults that explain its effect.
+    fn with_causes(&self, fault: Vertex) -> Vec<Vertex> {
+        let Vertex::Fault(index) = fault else { unreachable!("{fault:?} is no fault") };
+        let causes = self.faults.edges(&self.faults.all[index]).into_iter();
+        [fault].into_iter().chain(causes.flat_map(|cause| self.with_causes(cause.to))).collect()
     }
 
     /// Returns the faults that have delayed or duplicated a message.
@@ -100,36 +88,60 @@ impl ProtocolGraph<'_> {
         faults
     }
 
-    fn steps_of_absence(&self, absence: Absence) -> Vec<Vertex> {
+    fn add_absence(&self, absence: Absence, summary: Option<&Summary<'_>>, steps: &mut Steps) {
         let run = self.run;
-        let told = |event| run.entry(event).map(|it| self.steps_of_turn(it)).unwrap_or_default();
-        match absence {
-            Absence::Unsent { crash } => told(crash),
+        let turns = match absence {
+            Absence::Unsent { crash } => vec![run.entry(crash)],
             Absence::Forgotten { receipt, crash } => {
-                let restart = run.entry(crash).and_then(|crash| self.restart_after(crash));
-                [told(receipt), told(restart.map_or(crash, |boot| boot.event))].concat()
+                let crash = run.entry(crash);
+                vec![run.entry(receipt), crash, crash.and_then(|crash| self.restart_after(crash))]
             }
             Absence::Undelivered { send, missed_by } => {
                 let arrival = index_of(run, send).and_then(|send| arrival_of(run, send));
-                let Some(arrival) = arrival.map(|index| &run.entries[index]) else {
-                    return Vec::new();
-                };
-                if arrival.kind != TraceKind::Deliver {
-                    let mut losses = self.faults.of_messages(arrival.at..=arrival.at);
-                    let loss = losses.find(|(_, loss)| loss.entry.event == arrival.event);
-                    return Vec::from_iter(loss.map(|(loss, _)| loss));
+                match arrival.map(|index| &run.entries[index]) {
+                    Some(receipt) if receipt.kind == TraceKind::Deliver => {
+                        self.add_overtaken(receipt, missed_by, steps);
+                    }
+                    Some(loss) => self.add_loss(loss, steps),
+                    None => {}
                 }
-                let mut steps = self.faults_of_receipt(arrival);
-                // An ordinary message that is still on its way is part of every race, and no news.
-                let act =
-                    missed_by.filter(|_| self.turns.is_late(arrival) || self.follows_states());
-                steps.extend(act.map(|act| Vertex::InFlight(arrival.event, act)));
-                steps
+                Vec::new()
             }
+        };
+        for input in turns.into_iter().flatten() {
+            self.add_turn(input, summary, steps);
         }
     }
 
-    /// Returns the faults that have moved the clock of a turn's node, or the node's own sense of time.
+    fn add_loss(&self, lost: &TraceEntry, steps: &mut Steps) {
+        let mut faults = self.faults.of_messages(lost.at..=lost.at);
+        let Some((vertex, loss)) = faults.find(|(_, it)| it.entry.event == lost.event) else {
+            return;
+        };
+        // The partition or the crash behind a loss says more than the loss.
+        match &self.with_causes(vertex)[..] {
+            [_, causes @ ..] if loss.is_consequence() && !causes.is_empty() => {
+                steps.required.extend(causes);
+                steps.context.push(EdgeKind::MissedWrite.to(vertex));
+            }
+            all => steps.required.extend(all),
+        }
+    }
+
+    /// Adds a message that was still on its way. Unless it was late, that is part of every race.
+    fn add_overtaken(&self, receipt: &TraceEntry, missed_by: Option<EventId>, steps: &mut Steps) {
+        steps.required.extend(self.faults_of_receipt(receipt));
+        let Some(in_flight) = missed_by.map(|act| Vertex::InFlight(receipt.event, act)) else {
+            return;
+        };
+        if self.turns.is_late(receipt) {
+            steps.required.push(in_flight);
+        } else if self.follows_states() {
+            steps.context.push(EdgeKind::Follows.to(in_flight));
+        }
+    }
+
+    /// Returns the drift of a turn's clock, and its node's last jump of the clock or pause.
     fn clock_faults(&self, input: &TraceEntry) -> impl Iterator<Item = Vertex> {
         let node = NodeId(input.who.0);
         let drift = self.run.decisions.iter().find_map(|decision| match *decision {

@@ -137,6 +137,7 @@ impl Core {
 
     /// Returns the log, and leaves the core ready to replay turns.
     pub(super) fn finish_logging_inputs(&mut self) -> InputLog {
+        self.scheduler.reset();
         for runtime in &mut self.runtimes {
             runtime.parked.clear();
             runtime.deferred.clear();

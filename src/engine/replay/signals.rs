@@ -91,6 +91,14 @@ impl Replay {
         self.outer_signals.iter().filter(|it| it.signal.event == end).find_map(|it| it.answer)
     }
 
+    /// Returns whether each kept turn has answered the requests that it answered in the run.
+    pub(crate) fn has_same_responses(&self, outcome: &Outcome) -> bool {
+        outcome.outputs.iter().all(|(turn, output)| {
+            let mut recorded = self.outputs[*turn].replies.iter();
+            recorded.all(|(op, _)| output.replies.iter().any(|(own, _)| own == op))
+        })
+    }
+
     /// Returns the output of a turn, unless the experiment has left it out.
     fn output_in<'a>(
         &'a self,

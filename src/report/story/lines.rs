@@ -7,9 +7,13 @@
 //! ```
 
 use super::Story;
-use crate::report::{
-    prelude::*,
-    text::{display_width, wrap_clipped},
+use crate::{
+    base::text::plural::plural,
+    causality::protocol::Method,
+    report::{
+        prelude::*,
+        text::{display_width, wrap_clipped},
+    },
 };
 
 /// The width of a story's lines, in columns.
@@ -20,8 +24,11 @@ const MARK_WIDTH: usize = 3;
 const INDENT: usize = 2;
 const STEP_LINES_MAX: usize = 3;
 const VIOLATION_LINES_MAX: usize = 5;
+/// The length of a causal past that still fits on a screen, and that of the part of a longer one.
+const PAST_STEPS_MAX: usize = 40;
+const CUT_PAST_STEPS: usize = 30;
 
-/// How a story prints a very long step.
+/// How a very long step, or a very long causal past, is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Length {
     Clipped,
@@ -84,9 +91,28 @@ impl Story {
     /// Returns the lines of each step.
     pub(crate) fn step_lines(&self, length: Length) -> impl Iterator<Item = (StepKind, String)> {
         let width = time_width(&self.steps);
-        self.steps.iter().flat_map(move |step| {
+        let (earlier, last) = self.steps.split_at(self.cut(length));
+        let faults = earlier.iter().filter(|step| step.is_lasting_fault());
+        let omitted = earlier.len() - faults.clone().count();
+        let notice = (0 < omitted).then(|| {
+            let steps = plural(omitted as u64, "earlier step");
+            format!("{:>width$}   {steps} may matter too; `run --verbose` prints all", '…')
+        });
+        let lines = faults.chain(last).flat_map(move |step| {
             step.lines(width, length).into_iter().map(|line| (step.kind, line))
-        })
+        });
+        notice.map(|notice| (StepKind::Action, notice)).into_iter().chain(lines)
+    }
+
+    /// Returns the number of first steps of which only the faults are printed. Experiments have shown
+    /// that a slice needs its steps, so only a causal past is cut.
+    fn cut(&self, length: Length) -> usize {
+        match (length, self.method) {
+            (Length::Clipped, Some(Method::CausalPast(_))) if PAST_STEPS_MAX < self.steps.len() => {
+                self.steps.len() - CUT_PAST_STEPS
+            }
+            _ => 0,
+        }
     }
 
     /// Returns the violation, the steps and the setup.

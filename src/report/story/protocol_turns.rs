@@ -35,12 +35,12 @@ const RECORD_CHARS_MAX: usize = 32;
 const NEAR_DISTANCE: u32 = 2;
 
 impl ProtocolSlice<'_> {
-    /// Returns `None` for a first boot that sends nothing and is not cited. Only a cited turn lists its timers.
+    /// Returns `None` for a first boot that is not cited, and whose messages no step receives. Only a cited turn lists its timers.
     pub(super) fn turn(&self, path: &Path, input: &TraceEntry) -> Option<Candidate> {
         let run = self.graph.run;
         let is_cited = path.edge.kind == EdgeKind::Cited;
-        if self.graph.is_first_boot(input.event) && !is_cited && self.sends(input).next().is_none()
-        {
+        let is_received = self.sends(input).any(|send| self.distance_of_receipt(send).is_some());
+        if self.graph.is_first_boot(input.event) && !is_cited && !is_received {
             return None;
         }
         // Nothing is known of a timer whose handler a crash has stopped before any effect.
@@ -79,7 +79,8 @@ impl ProtocolSlice<'_> {
         step.operation = run.operation(input).filter(|_| node_at(run, input.peer).is_none());
 
         let has_changes = !run.details().changed_by(input.event).is_empty();
-        let mut candidate = Candidate::on(path, step).alone_if(has_changes);
+        let mut candidate =
+            Candidate::on(path, step).alone_if(has_changes || self.graph.is_sliced());
         let offset = sanitize(&format!("{} {occasion}", run.catalog.node(node))).len();
         candidate.request = self.request_of_input(input, offset);
         Some(candidate)
@@ -204,6 +205,9 @@ impl ProtocolSlice<'_> {
                 details.push(format!("sent {message} to {}", and_list(&names)));
             }
         }
+        if self.graph.depends_on_clock(input.event) {
+            details.push("depended on its clock".to_owned());
+        }
         if self.is_interrupted(input) {
             details.push("the crash cut this handler short".to_owned());
         }
@@ -286,8 +290,9 @@ impl ProtocolSlice<'_> {
 
     /// A later step that receives one of its messages says enough about a turn that has changes.
     fn lists_sends(&self, input: &TraceEntry) -> bool {
+        let is_told = |send| self.distance_of_receipt(send).is_some_and(|it| it <= NEAR_DISTANCE);
         self.graph.run.details().changed_by(input.event).is_empty()
-            || !self.sends(input).any(|send| self.is_received_in_slice(send))
+            || !self.sends(input).any(is_told)
             || 1 < self.receivers(input).len()
             || self.is_interrupted(input)
     }
@@ -306,12 +311,13 @@ impl ProtocolSlice<'_> {
         .map(|timer| round_times(format!("set its timer {} to {}", timer.text, timer.delay)))
     }
 
-    fn is_received_in_slice(&self, send: &TraceEntry) -> bool {
-        self.slice.vertices.iter().any(|(vertex, path)| match *vertex {
-            Vertex::Turn(input) => {
-                self.graph.entry(input).cause == send.event && path.distance <= NEAR_DISTANCE
+    /// Returns the distance of the turn that receives a message, if the slice has it.
+    fn distance_of_receipt(&self, send: &TraceEntry) -> Option<u32> {
+        self.slice.vertices.iter().find_map(|(vertex, path)| match *vertex {
+            Vertex::Turn(input) if self.graph.entry(input).cause == send.event => {
+                Some(path.distance)
             }
-            _ => false,
+            _ => None,
         })
     }
 }

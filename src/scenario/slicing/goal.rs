@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   panic       the last turn panics with the same words
-//!   invariant   it is false, and the turns that its witness cites are taken
+//!   invariant   it is false, the cited turns are taken, and each turn answers the same requests
 //!   checker     it reports the same kind of failure, and cites the same requests and turns
 //! ```
 //!
@@ -108,8 +108,10 @@ impl Goal {
     ) -> bool {
         match &mut self.judge {
             Judge::Panic(wanted) => outcome.panic.as_ref().is_some_and(|it| words(it) == *wanted),
+            // An invariant need not cite requests, and another one could take the place of the run's.
             Judge::Invariant(wanted) => outcome.violation.as_ref().is_some_and(|(_, message)| {
                 wanted.as_ref().is_none_or(|wanted| words(message) == *wanted)
+                    && replay.has_same_responses(outcome)
             }),
             Judge::Checker(judge, wanted) => {
                 judge.evidence(replay, experiment, outcome).as_ref() == Some(wanted)
