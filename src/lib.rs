@@ -96,6 +96,10 @@
     allow(dead_code, unused_imports, reason = "much of the crate is used only by `cli`")
 )]
 
+// The tests of slices include protocols that are written as a user's.
+#[cfg(test)]
+extern crate self as splitbrain;
+
 pub mod prelude;
 
 pub mod base;

@@ -20,6 +20,8 @@ pub(crate) mod handlers;
 pub(crate) mod inputs;
 mod node;
 mod signals;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use experiment::{Change, Experiment, Outcome, is_experimenting, quietly};
 pub(crate) use node::LoggedRecord;

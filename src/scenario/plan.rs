@@ -229,7 +229,7 @@ fn listed_checker(
 }
 
 /// Passes signals to one checker, as a run does.
-pub(super) fn feed(checker: &mut dyn Checker, mut signals: &[Signal]) {
+pub(crate) fn feed(checker: &mut dyn Checker, mut signals: &[Signal]) {
     while let Some((first, rest, others)) = split_first_value(signals) {
         match rest {
             [] => checker.on_signal(first),
@@ -463,6 +463,8 @@ impl Runner<'_> {
         let mut details = self.simulation.trace().details().clone();
         if self.plan.catalog.is_users && self.simulation.trace().is_recording_all() {
             details.changes = explanation::explain_panic(self.simulation.as_ref(), seed);
+        }
+        if self.simulation.trace().is_recording_all() {
             details.slicer = slicing::prepare(self.simulation.replay_source(), vec![(PANIC, None)]);
         }
         self.build_run(seed, (end, Vec::new(), Vec::new()), signals, details)

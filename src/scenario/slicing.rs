@@ -168,7 +168,7 @@ fn slice(run: &Run, source: &ReplaySource, violation: &Violation) -> Result<Slic
     let mut search = Search::new(replay, goal);
     let kept = search.needed_turns()?;
 
-    let absences = search.absences(&kept);
+    let absences = [search.missing_messages(&kept), search.postponed_timeouts(&kept)].concat();
     let timed = search.timed_turns(&kept);
     let turns = search.replay.turns();
     Ok(Sliced {

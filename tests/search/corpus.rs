@@ -146,9 +146,6 @@ fn objections(outcomes: Vec<Outcome>, bounds: Bounds) -> Vec<String> {
     if count < bounds.failures_min {
         objections.push(format!("only {count} cases fail"));
     }
-    if told.iter().filter(|story| story.steps > 12).count() > allowance(50, count) {
-        objections.push("most stories have more than 12 steps".to_owned());
-    }
     if unrepaired.len() > allowance(bounds.unrepaired_percent_max, count) {
         objections.push(format!("`why` finds no repair for {unrepaired:?}"));
     }

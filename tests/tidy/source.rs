@@ -21,7 +21,8 @@ const TEST_FILES: [&str; 6] = [
     "/differential_tests.rs",
 ];
 /// Test modules of several files.
-const TEST_MODULES: [&str; 2] = ["src/sql/postgres_tests", "src/sql/tests/"];
+const TEST_MODULES: [&str; 3] =
+    ["src/sql/postgres_tests", "src/sql/tests/", "src/engine/replay/tests/"];
 
 /// One Rust file.
 #[derive(Clone)]

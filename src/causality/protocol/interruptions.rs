@@ -300,7 +300,7 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
-    fn is_in_cited_turn(&self, event: EventId) -> bool {
+    pub(super) fn is_in_cited_turn(&self, event: EventId) -> bool {
         let turn = |event| self.turns.input(event).map(|input| input.event);
         let own = turn(event);
         own.is_some() && self.witness.citations.iter().any(|citation| turn(citation.event) == own)

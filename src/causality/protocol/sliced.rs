@@ -92,6 +92,7 @@ impl ProtocolGraph<'_> {
         let run = self.run;
         let turns = match absence {
             Absence::Unsent { crash } => vec![run.entry(crash)],
+            Absence::Postponed { setter } => vec![run.entry(setter)],
             Absence::Forgotten { receipt, crash } => {
                 let crash = run.entry(crash);
                 vec![run.entry(receipt), crash, crash.and_then(|crash| self.restart_after(crash))]

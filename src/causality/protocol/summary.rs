@@ -16,6 +16,8 @@ use crate::{
 
 /// A turn that states more facts about the witness's subjects handles a batch.
 const FACTS_MAX: usize = 3;
+/// If a slice has more requests beside those of the witness, they mostly fill a log or raise a counter.
+const OTHER_REQUESTS_MAX: usize = 4;
 
 pub(super) struct Summary<'a> {
     graph: &'a ProtocolGraph<'a>,
@@ -25,6 +27,8 @@ pub(super) struct Summary<'a> {
     elections: Table<EventId, Vertex>,
     /// The requests about which each node states facts.
     reported: Set<(NodeId, Subject)>,
+    /// Whether the work for other requests is too much to tell.
+    has_many_requests: bool,
 }
 
 impl<'a> Summary<'a> {
@@ -35,8 +39,10 @@ impl<'a> Summary<'a> {
         let mut reported: Vec<_> =
             statements.flat_map(|it| it.subjects.iter().map(|own| (it.node, *own))).collect();
         reported.retain(|(_, subject)| subject.is_request());
+        let others = inputs.iter().filter(|it| is_request(graph.run, it) && is_aside(graph, it));
         Self {
             graph,
+            has_many_requests: OTHER_REQUESTS_MAX < others.count(),
             disturbed_at: faults.chain(request).min().unwrap_or(Time::ZERO),
             elections: elections(graph),
             reported: reported.into_iter().collect(),
@@ -49,64 +55,82 @@ impl<'a> Summary<'a> {
         if input.at < self.disturbed_at || is_first_boot {
             return;
         }
-        if is_request(graph.run, input) {
-            let op = graph.run.operation(input);
-            let call = graph.run.history.iter().position(|call| Some(call.op) == op);
-            steps.required.extend(call.map(Vertex::Call));
+        let remarks =
+            graph.turns.steps(input.event).iter().filter(|it| matches!(it, Vertex::Note(_)));
+        let mut decisions: Vec<Vertex> = remarks.copied().take(FACTS_MAX).collect();
+        if !graph.is_in_cited_turn(input.event) {
+            decisions.extend(self.elections.get(&input.event));
         }
 
-        let is_aside = self.is_aside(input);
-        let news = self.news(input, is_aside);
+        let is_aside = is_aside(graph, input);
         let is_unusual = graph.turns.is_late(input) || graph.is_repeated(input);
+        let is_decisive = !decisions.is_empty() || self.elections.contains_key(&input.event);
+        let mut work = self.facts(input, is_aside);
+        if work.is_empty() && !is_decisive && !is_aside {
+            work.extend(self.last_record(input));
+        }
         match input.kind {
-            TraceKind::Deliver if is_unusual || !is_aside && !is_request(graph.run, input) => {
-                steps.required.push(Vertex::Message(input.event));
+            TraceKind::Timer if work.is_empty() && !is_decisive && !is_aside => {
+                work.push(Vertex::Timer(input.event));
             }
-            TraceKind::Timer if news.is_empty() && !is_aside => {
-                steps.required.push(Vertex::Timer(input.event));
+            TraceKind::Deliver if is_unusual || !is_aside && !is_request(graph.run, input) => {
+                work.push(Vertex::Message(input.event));
             }
             _ => {}
         }
-        steps.required.extend(news);
+        if is_request(graph.run, input) {
+            let op = graph.run.operation(input);
+            let call = graph.run.history.iter().position(|call| Some(call.op) == op);
+            work.extend(call.map(Vertex::Call));
+        }
+
+        steps.required.extend(decisions);
+        if !(is_aside && self.has_many_requests) {
+            steps.required.extend(work);
+        }
     }
 
-    /// Returns whether a turn works only for other requests than those of the witness.
-    fn is_aside(&self, input: &TraceEntry) -> bool {
+    /// Returns the facts of a turn about the witness's subjects, or else its first one. For another
+    /// request, that must be about a key of the witness.
+    fn facts(&self, input: &TraceEntry, is_aside: bool) -> Vec<Vertex> {
         let graph = self.graph;
-        graph.subjects.iter().any(|subject| subject.is_request())
-            && graph.turns.subjects(input.event).iter().any(|subject| subject.is_request())
-            && !graph.is_on_subject(input.event)
-    }
-
-    /// Returns the remarks of a turn, and the facts or the record that tell what it has done.
-    fn news(&self, input: &TraceEntry, is_aside: bool) -> Vec<Vertex> {
-        let graph = self.graph;
-        let all = graph.turns.steps(input.event).iter().copied();
-        let remarks = all.clone().filter(|step| matches!(step, Vertex::Note(_)));
-        let facts = all.clone().filter_map(|step| match step {
-            Vertex::Fact(signal) => Some((step, &graph.statement(signal).subjects)),
+        let facts = graph.turns.steps(input.event).iter().filter_map(|step| match *step {
+            Vertex::Fact(signal) => Some((*step, &graph.statement(signal).subjects)),
             _ => None,
         });
-
         let own = facts.clone().filter(|(_, subjects)| graph.concerns(subjects));
-        let mut news: Vec<Vertex> = own.map(|(fact, _)| fact).take(FACTS_MAX).collect();
-        if news.is_empty() {
-            let mut relevant = facts.clone().filter(|(_, subjects)| {
+        let mut chosen: Vec<Vertex> = own.map(|(fact, _)| fact).take(FACTS_MAX).collect();
+        if chosen.is_empty() {
+            let mut relevant = facts.filter(|(_, subjects)| {
                 !is_aside || subjects.iter().any(|subject| graph.subjects.contains(subject))
             });
-            news.extend(relevant.next().map(|(fact, _)| fact));
+            chosen.extend(relevant.next().map(|(fact, _)| fact));
         }
-        news.extend(self.elections.get(&input.event));
-        news.extend(remarks.take(FACTS_MAX));
-
-        let node = NodeId(input.who.0);
-        let mut subjects = graph.turns.subjects(input.event).iter();
-        let is_reported = subjects.any(|subject| self.reported.contains(&(node, *subject)));
-        if news.is_empty() && !is_aside && !is_reported {
-            news.extend(all.rev().find(|step| matches!(step, Vertex::Record(_))));
-        }
-        news
+        chosen
     }
+
+    /// Returns the last synced record of a turn, unless its node states facts about that request.
+    fn last_record(&self, input: &TraceEntry) -> Option<Vertex> {
+        let turns = &self.graph.turns;
+        let node = NodeId(input.who.0);
+        if turns.subjects(input.event).iter().any(|it| self.reported.contains(&(node, *it))) {
+            return None;
+        }
+        turns.steps(input.event).iter().copied().rfind(|step| matches!(step, Vertex::Record(_)))
+    }
+}
+
+/// Returns whether a turn works only for other requests than those of the witness.
+fn is_aside(graph: &ProtocolGraph<'_>, input: &TraceEntry) -> bool {
+    let is_work = |subject: &Subject| !matches!(subject, Subject::Key(_) | Subject::Position(_));
+    let has_work = |step: &Vertex| match *step {
+        Vertex::Fact(signal) => graph.statement(signal).subjects.iter().any(is_work),
+        _ => false,
+    };
+    graph.subjects.iter().any(is_work)
+        && (graph.turns.subjects(input.event).iter().any(is_work)
+            || graph.turns.steps(input.event).iter().any(has_work))
+        && !graph.is_on_subject(input.event)
 }
 
 fn is_request(run: &Run, input: &TraceEntry) -> bool {

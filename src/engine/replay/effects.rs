@@ -13,6 +13,7 @@ use super::{
     signals::Collector,
 };
 use crate::engine::{
+    api::context::Delay,
     clients::retry_policy::ReplyHint,
     events::{
         custom::ValueRole,
@@ -91,7 +92,7 @@ impl Replay {
 pub(super) fn armed(core: &Core, slot: TimerSlot, setter: usize) -> ArmedTimer {
     let digest = core.payloads.digest(Payload::Timer(slot));
     let label = core.catalog.timers.index(&digest);
-    ArmedTimer { slot, digest: digest.fold.short(), label, setter }
+    ArmedTimer { slot, digest: digest.fold.short(), label, setter, due: core.now() }
 }
 
 /// Returns the signals of a boot, which reports the facts of the log again.
@@ -136,8 +137,9 @@ impl Performer<'_> {
                 let label = self.core.catalog.messages.index(&digest);
                 self.output.sends.push(Sent { to, label, digest: digest.fold.short(), message });
             }
-            Effect::SetTimer(_, timer) => {
-                let timer = armed(self.core, timer, self.turn);
+            Effect::SetTimer(Delay::Exactly(delay) | Delay::Between(_, delay), timer) => {
+                let mut timer = armed(self.core, timer, self.turn);
+                timer.due = timer.due + delay;
                 self.node.cancel_timer(timer.digest);
                 self.node.timers.push(timer);
             }

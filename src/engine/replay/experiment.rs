@@ -49,6 +49,8 @@ pub(crate) enum Change {
     Deliver(Link),
     /// The turn sees an earlier time.
     Time(usize, Time),
+    /// Just before a turn, a timer of this type fires on a node, if it is overdue by then.
+    Fire { before: usize, node: NodeId, label: u16 },
 }
 
 #[derive(Default)]
@@ -135,6 +137,12 @@ impl Replay {
                 Some(Change::Time(turn, time)) if turn == index => Some(time),
                 _ => None,
             };
+            let mut fired = Vec::new();
+            if let Some(Change::Fire { before, node, label }) = experiment.change
+                && before == index
+            {
+                fired = self.fire_overdue_timer(&mut cluster, index, node, label)?.signals;
+            }
             let node = self.turns[index].node;
             let input = self.input_in(experiment.start, &outcome, index)?;
             let earlier_fields = match latest_fields.remove(&node) {
@@ -154,6 +162,7 @@ impl Replay {
             {
                 self.deliver_at_once(&mut cluster, link, &mut output)?;
             }
+            output.signals.splice(..0, fired);
             outcome.panic = output.panic.take();
             outcome.outputs.insert(index, output);
         }
@@ -232,6 +241,35 @@ impl Replay {
             self.check_invariant(cluster, to, link.turn)?;
         }
         Some(())
+    }
+
+    fn fire_overdue_timer(
+        &mut self,
+        cluster: &mut Cluster,
+        before: usize,
+        id: NodeId,
+        label: u16,
+    ) -> Option<Output> {
+        let turn = &self.turns[before];
+        self.handlers.core().restore_surroundings(turn);
+        let node = cluster.node_mut(id);
+        let Some(timer) = node.take_overdue_timer(label, turn.at) else {
+            return Some(Output::default());
+        };
+        let output = self.call_handler(node, id, Input::Timer(timer), None)?;
+        self.check_invariant(cluster, id, before).filter(|()| output.panic.is_none())?;
+        Some(output)
+    }
+
+    /// Returns the node, the type and the setter of each timer that was set before a turn of the run.
+    pub(crate) fn timers_before(&mut self, turn: usize) -> Vec<(NodeId, u16, usize)> {
+        let cluster = quietly(|| self.cluster_before(turn));
+        self.handlers.core().payloads.truncate(self.extent);
+        let mut timers = Vec::new();
+        for (id, node) in (0..).zip(cluster.ok().flatten().map_or_else(Vec::new, |it| it.nodes)) {
+            timers.extend(node.timers.iter().map(|timer| (NodeId(id), timer.label, timer.setter)));
+        }
+        timers
     }
 
     /// Takes one turn, at its recorded time unless another is given.

@@ -31,6 +31,8 @@ pub(super) struct ArmedTimer {
     pub(super) digest: u64,
     pub(super) label: u16,
     pub(super) setter: usize,
+    /// The latest time at which it would fire.
+    pub(super) due: Time,
 }
 
 /// For each turn whose records a crash has lost, the position of the first such record.
@@ -61,6 +63,12 @@ impl Node {
             let mut timers = self.timers.iter();
             timers.position(|it| (it.label, it.setter) == (recorded.label, recorded.setter))
         })?;
+        Some(self.timers.remove(index).slot)
+    }
+
+    /// Removes a timer of this type that should have fired by now.
+    pub(super) fn take_overdue_timer(&mut self, label: u16, now: Time) -> Option<TimerSlot> {
+        let index = self.timers.iter().position(|armed| armed.label == label && armed.due < now)?;
         Some(self.timers.remove(index).slot)
     }
 

@@ -35,12 +35,12 @@ impl SignalSink for Collector {
 
 /// A signal that no turn causes directly.
 pub(super) struct OuterSignal {
-    signal: Signal,
+    pub(super) signal: Signal,
     /// The number of turns before it.
-    position: usize,
+    pub(super) position: usize,
     /// For the end of a request, the turns that have received it, and the one that has answered it.
-    receipts: Vec<usize>,
-    answer: Option<usize>,
+    pub(super) receipts: Vec<usize>,
+    pub(super) answer: Option<usize>,
 }
 
 impl Replay {

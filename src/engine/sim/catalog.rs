@@ -138,7 +138,8 @@ impl Catalog {
         // A generic protocol of this crate hosts a user's type.
         let type_name = std::any::type_name::<P>();
         let is_users = !type_name.starts_with(concat!(env!("CARGO_CRATE_NAME"), "::"))
-            || type_name.contains('<');
+            || type_name.contains('<')
+            || cfg!(test) && type_name.contains("::tests::users::");
         let _section = is_users.then(super::progress::Section::of_users_code);
 
         let labels =

@@ -260,17 +260,24 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> 
     Selected { told: chosen.iter().map(|index| candidates[*index].clone()).collect(), untold }
 }
 
-/// Drops each step whose vertex an earlier source has offered. That one is then required if either is.
+/// Drops each step that an earlier source has offered. That one is then required if either is.
 fn without_duplicates(candidates: Vec<Candidate>) -> Vec<Candidate> {
     let mut distinct = Vec::<Candidate>::new();
-    let mut owners = BTreeMap::<Vertex, usize>::new();
+    let mut owners = BTreeMap::<Vertex, Vec<usize>>::new();
     for candidate in candidates {
-        if let Some(owner) = candidate.vertices.iter().find_map(|vertex| owners.get(vertex)) {
-            distinct[*owner].need = distinct[*owner].need.max(candidate.need);
-        } else {
-            owners.extend(candidate.vertices.iter().map(|vertex| (*vertex, distinct.len())));
-            distinct.push(candidate);
+        // The graph itself may have two steps for one vertex, such as a wait and its outcome.
+        let is_same = |owner: &usize| {
+            candidate.distance.is_none() || distinct[*owner].step.text == candidate.step.text
+        };
+        let sharing = candidate.vertices.iter().filter_map(|vertex| owners.get(vertex));
+        if let Some(owner) = sharing.flatten().copied().find(is_same) {
+            distinct[owner].need = distinct[owner].need.max(candidate.need);
+            continue;
         }
+        for vertex in &candidate.vertices {
+            owners.entry(*vertex).or_default().push(distinct.len());
+        }
+        distinct.push(candidate);
     }
     distinct
 }

@@ -3,6 +3,7 @@
 //! The stories of other runs are tested through the command, in `tests/command/story`.
 
 mod storage;
+mod users;
 
 use super::{Story, lines::clip_middle};
 use crate::{

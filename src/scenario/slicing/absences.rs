@@ -1,7 +1,9 @@
-//! Finds what a violation needs although it is no turn: a message that did not come, and the time.
+//! Finds what a violation needs although it is no turn: a message or a timeout that did not come, and
+//! the time.
 //!
 //! ```text
 //!   slice + a message that was lost, overtaken or forgotten ──no violation──▶ its absence is a cause
+//!   slice + a timer that is overdue in it ────────────────────no violation──▶ so is the turn that put it off
 //!   slice + an earlier clock for one turn ────────────────────no violation──▶ that turn's time is a cause
 //! ```
 //!
@@ -19,7 +21,7 @@ const WORK_MAX: u64 = 100_000;
 /// The number of omitted turns through which a kept one may have caused a missing message.
 const HOPS_MAX: usize = 3;
 
-/// A message that would have prevented the violation.
+/// A message or a timeout that would have prevented the violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Absence {
     /// It was lost, or it had not arrived by its receiver's next turn in the slice, if there is one.
@@ -28,11 +30,13 @@ pub(crate) enum Absence {
     Unsent { crash: EventId },
     /// It has arrived, but its receiver has then crashed.
     Forgotten { receipt: EventId, crash: EventId },
+    /// It is a timeout, which this turn has put off by setting its timer again.
+    Postponed { setter: EventId },
 }
 
 impl Search {
     /// Returns the first absence that matters of each type of message from one node to another.
-    pub(super) fn absences(&mut self, kept: &Set<usize>) -> Vec<Absence> {
+    pub(super) fn missing_messages(&mut self, kept: &Set<usize>) -> Vec<Absence> {
         let work_max = self.replay.work + WORK_MAX;
         let mut receipts = Table::new();
         for turn in 0..self.replay.turns().len() {
@@ -61,6 +65,34 @@ impl Search {
             }
         }
         absences
+    }
+
+    /// Returns the omitted turns that have put off a timeout. A slice delays timers at will, and so can
+    /// break a lease for another reason than the run has.
+    pub(super) fn postponed_timeouts(&mut self, kept: &Set<usize>) -> Vec<Absence> {
+        let work_max = self.replay.work + WORK_MAX;
+        let turns = self.replay.turns();
+        let last_turns: Table<NodeId, usize> =
+            kept.iter().map(|it| (turns[*it].node, *it)).collect();
+        let last = last_turns.values().copied().max();
+
+        let mut setters = Set::new();
+        for (&own_node, &before) in &last_turns {
+            let mut timers = self.replay.timers_before(before);
+            timers.retain(|(node, _, setter)| {
+                !kept.contains(setter) && (*node == own_node || Some(before) == last)
+            });
+            // Of many timers of one type, the latest stands for all.
+            let latest: Table<_, _> = timers.iter().map(|it| ((it.0, it.1), it.2)).collect();
+            for (&(node, label), &setter) in &latest {
+                let change = Change::Fire { before, node, label };
+                if self.replay.work < work_max && !self.is_violated(0, kept, Some(change)) {
+                    setters.insert(setter);
+                }
+            }
+        }
+        let turns = self.replay.turns();
+        setters.iter().map(|setter| Absence::Postponed { setter: turns[*setter].event }).collect()
     }
 
     /// Adds a turn to a slice, with the messages that lead to it, if a kept turn has caused it.

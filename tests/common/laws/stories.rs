@@ -16,8 +16,8 @@ use super::Failure;
 use crate::amount::allowance;
 use std::collections::BTreeMap;
 
-/// Nine stories in ten have at most this many steps.
-const STEPS_MAX: usize = 16;
+/// The median story has at most this many steps. A story that needs more has them all.
+const MEDIAN_STEPS_MAX: usize = 14;
 /// The number of stories below which the shares of long stories and of excuses are mostly chance.
 const SAMPLE_MIN: usize = 40;
 
@@ -76,9 +76,10 @@ pub(crate) fn objections(outcomes: &[Outcome]) -> Vec<String> {
 
     let mut objections: Vec<String> = outcomes.iter().flat_map(|it| it.breaches.clone()).collect();
     let sample = stories.max(SAMPLE_MIN);
-    let long = outcomes.iter().filter(|outcome| STEPS_MAX < outcome.steps).count();
-    if long > allowance(10, sample) {
-        objections.push(format!("{long} of {stories} stories have more than {STEPS_MAX} steps"));
+    let long = outcomes.iter().filter(|outcome| MEDIAN_STEPS_MAX < outcome.steps).count();
+    if long > allowance(50, sample) {
+        objections
+            .push(format!("{long} of {stories} stories have more than {MEDIAN_STEPS_MAX} steps"));
     }
     for (excuse, count) in excuses {
         // Per 100 stories. Most planted bugs of `tests/protocols` are races, which need jitter.

@@ -88,8 +88,8 @@ fn stories_that_are_all_long_or_excused_break_the_law() {
         change(&mut outcome);
         stories::objections(&vec![outcome; 100]).len()
     };
-    assert_eq!(objections(&|story| story.steps = 16), 0);
-    assert_eq!(objections(&|story| story.steps = 17), 1);
+    assert_eq!(objections(&|story| story.steps = 14), 0);
+    assert_eq!(objections(&|story| story.steps = 15), 1);
     for excuse in [Excuse::Jitter, Excuse::Choice, Excuse::SimilarRate, Excuse::ShrunkAway] {
         assert_eq!(objections(&|story| story.excuses.push(excuse)), 1, "{excuse:?}");
     }

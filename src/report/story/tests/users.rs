@@ -1,0 +1,171 @@
+//! The stories of a user's protocol whose decisive step lies far back, behind many that do not matter.
+//!
+//! ```text
+//!   n1 ──Store(7)──▶ n2 ◀──Ping, Ping, …, Ask── n3      n2 ──Value(7)──▶ n3, which must not see 7
+//! ```
+
+use super::super::{Length, Story};
+use crate::{
+    base::text::source::EditedText,
+    causality::protocol::Method,
+    engine::observe::trace::Recording,
+    prelude::*,
+    scenario::{load::load, slicing::Unsliced},
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+};
+
+#[derive(Clone, Debug, Default, Deserialize)]
+struct Config {
+    pings: u32,
+    /// Whether the copies of a state share a counter, as those of a wrapped library may.
+    shares_memory: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Message {
+    Store(u8),
+    Ping,
+    Ask,
+    Value(u8),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Tick;
+
+#[derive(Clone, Default)]
+struct Counter(Arc<AtomicU32>);
+
+impl fmt::Debug for Counter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+struct Teller {
+    ticks: u32,
+    requests: u32,
+    value: u8,
+    seen: u8,
+    #[serde(skip)]
+    stores: Counter,
+}
+
+impl Protocol for Teller {
+    const NAME: &'static str = "Teller";
+    type Config = Config;
+    type Message = Message;
+    type Record = NoRecords;
+    type Timer = Tick;
+    type Step = NoSteps;
+
+    fn topology(_: &Config) -> Vec<NodeSpec> {
+        NodeSpec::numbered("n", 3, "node")
+    }
+
+    fn new(_: &Config, _: NodeId) -> Self {
+        Self::default()
+    }
+
+    fn on_boot(&mut self, ctx: &mut Ctx<'_, Self>) {
+        match ctx.me().0 {
+            0 => ctx.send(NodeId(1), Message::Store(7)),
+            2 => ctx.set_timer(Duration::from_millis(20), Tick),
+            _ => {}
+        }
+    }
+
+    fn on_timer(&mut self, _: Tick, ctx: &mut Ctx<'_, Self>) {
+        self.ticks += 1;
+        if ctx.now() < Time::ZERO + Duration::from_millis(20) * ctx.config().pings.into() {
+            ctx.send(NodeId(1), Message::Ping);
+            ctx.set_timer(Duration::from_millis(20), Tick);
+        } else {
+            ctx.send(NodeId(1), Message::Ask);
+        }
+    }
+
+    fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_, Self>) {
+        match message {
+            Message::Store(_) if ctx.config().shares_memory => {
+                _ = self.stores.0.fetch_add(7, Relaxed)
+            }
+            Message::Store(value) => self.value = value,
+            Message::Ping => self.requests += 1,
+            Message::Ask => {
+                self.requests += 1;
+                ctx.send(
+                    from,
+                    Message::Value(self.value.max(self.stores.0.load(Relaxed).min(7) as u8)),
+                );
+            }
+            Message::Value(value) => self.seen = value,
+        }
+    }
+
+    fn invariants() -> Vec<Invariant<Self>> {
+        vec![Invariant::always("unseen", |cluster| cluster.nodes().all(|node| node.seen != 7))]
+    }
+}
+
+fn story(pings: u32, shares_memory: bool) -> Story {
+    let text = format!(
+        r#"Scenario(
+            title: "A value is told long after it was stored",
+            protocol: Teller(pings: {pings}, shares_memory: {shares_memory}),
+            run: (for: "10s"),
+        )"#
+    );
+    let registry = Registry::built_in().with_protocol::<Teller>();
+    let plan = load(&registry, "teller", &EditedText::new(text)).expect("the scenario loads");
+    Story::of(&plan.runner().run(Seed(1), Recording::Full)).expect("n3 sees 7")
+}
+
+fn texts(story: &Story) -> Vec<&str> {
+    story.steps.iter().map(|step| step.text.as_str()).collect()
+}
+
+#[test]
+fn a_slice_has_the_step_whose_field_was_read_and_none_of_those_in_between() {
+    let story = story(200, false);
+    assert_eq!(story.method, Some(Method::Experiment));
+    assert_eq!(
+        texts(&story),
+        [
+            "n1 started: sent Store to n2",
+            "n2 received Store(7) from n1: value 0 → 7",
+            "n3 handled its timer Tick: ticks 199 → 200; depended on its clock",
+            "n2 received Ask from n3: requests 199 → 200",
+            "n3 received Value(7) from n2: seen 0 → 7",
+        ]
+    );
+}
+
+#[test]
+fn a_state_whose_copies_share_memory_gets_its_causal_past_with_each_series_folded() {
+    let story = story(200, true);
+    let texts = texts(&story);
+    assert_eq!(story.method, Some(Method::CausalPast(Unsliced::ReplayDiffers)));
+    assert!(texts.contains(&"n2 received Store(7) from n1: stores 0 → 7"), "{texts:#?}");
+    let pings = texts.iter().filter(|text| text.starts_with("n2 received Ping"));
+    assert_eq!(pings.count(), 3, "{texts:#?}");
+}
+
+#[test]
+fn a_screen_cuts_a_long_causal_past_but_no_slice() {
+    let lengthened = |mut story: Story| {
+        story.steps = vec![story.steps[1].clone(); 50];
+        [Length::Clipped, Length::Whole].map(|length| story.step_lines(length).collect::<Vec<_>>())
+    };
+    let [clipped, whole] = lengthened(story(5, true));
+    assert_eq!((clipped.len(), whole.len()), (31, 50));
+    assert!(clipped[0].1.ends_with("20 earlier steps may matter too; `run --verbose` prints all"));
+    assert_eq!(lengthened(story(5, false)).map(|lines| lines.len()), [50, 50]);
+}
