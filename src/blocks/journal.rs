@@ -91,7 +91,7 @@ fn segment_file(segment: u32) -> FileName {
 pub(crate) fn name_frame(bytes: &[u8]) -> Option<WriteName> {
     let (frame, _) = frame::decode(bytes, Verify::Alone)?;
     let (noun, plural) = match frame.kind {
-        frame::Kind::Change => ("record", "records"),
+        frame::Kind::Change => (WriteName::RECORD, "records"),
         frame::Kind::Seal => ("the seal after record", "the seals after records"),
     };
     Some(WriteName::Numbered { noun, plural, number: frame.lsn.0 })

@@ -6,7 +6,10 @@
 //!
 //! A fault joins a slice through an edge from a step that it hit or, in a protocol, may have affected.
 
-use super::spans::{Downtime, RunSpans};
+use super::{
+    protocol::is_short_script,
+    spans::{Downtime, RunSpans},
+};
 use crate::{
     base::order::Order as _,
     causality::prelude::*,
@@ -274,11 +277,28 @@ fn message_faults<'r>(run: &'r Run, lasting: &[Fault<'_>]) -> Vec<Fault<'r>> {
     }
 
     let has_delays = has_effect(FaultClass::Delay) || run.details().has_scripted_messages;
+    let mut sends = Vec::new();
+    let mut delayed_at = Vec::new();
     for decision in run.decisions.iter().filter(|_| has_delays) {
-        if let RandomDecision::Message(sent, _, DeliveryOutcome::Takes(latencies)) = decision
-            && let Some(&latency) = latencies.last().filter(|latency| LONG <= **latency)
-        {
-            found.extend(run.entry(*sent).map(|entry| (entry, FaultKind::Delay(latency))));
+        match decision {
+            RandomDecision::Message(sent, _, DeliveryOutcome::Takes(latencies)) => {
+                sends.extend(run.entry(*sent).zip(latencies.last().copied()));
+            }
+            RandomDecision::Strike(strike) if matches!(strike.what, FaultAction::Delay(_)) => {
+                delayed_at.push(strike.at);
+            }
+            _ => {}
+        }
+    }
+    // Every delay of a short script counts, however brief. It has hit the slowest message of its instant.
+    let mut aimed = Vec::new();
+    for at in delayed_at.into_iter().filter(|_| is_short_script(run)) {
+        let own = sends.iter().filter(|(send, _)| send.at == at && !aimed.contains(&send.event));
+        aimed.extend(own.max_by_key(|(_, latency)| *latency).map(|(send, _)| send.event));
+    }
+    for (send, latency) in sends {
+        if LONG <= latency || aimed.contains(&send.event) {
+            found.push((send, FaultKind::Delay(latency)));
         }
     }
 

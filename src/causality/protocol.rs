@@ -27,7 +27,7 @@ mod summary;
 mod symptoms;
 pub(crate) mod turns;
 
-pub(crate) use request::{Occasion, is_eventful};
+pub(crate) use request::{Occasion, is_eventful, is_short_script};
 
 use super::faults::{Faults, node_at};
 use crate::{

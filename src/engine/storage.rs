@@ -10,6 +10,7 @@
 pub(crate) mod calls;
 pub mod device;
 pub mod disk;
+pub(crate) mod effects;
 pub(crate) mod file_system;
 pub(crate) mod images;
 mod jobs;

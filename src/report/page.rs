@@ -30,7 +30,7 @@ pub(crate) use self::{
 use super::{
     charts,
     space_time::{message_name, violation_excerpt},
-    story::Story,
+    story::{Followed, Story},
 };
 use crate::{base::order::Order as _, engine::observe::trace::ENGINE_EPOCH, report::prelude::*};
 use context::RunContext;
@@ -65,6 +65,16 @@ impl Default for PageOptions {
 /// # Panics
 /// Panics if `run` was not recorded from `plan`.
 pub fn page(run: &Run, plan: &Plan, options: &PageOptions) -> String {
+    page_following(run, plan, options, None)
+}
+
+/// Like [`page`], with the work on one key in place of the request that a pass would show.
+pub(crate) fn page_following(
+    run: &Run,
+    plan: &Plan,
+    options: &PageOptions,
+    followed: Option<&Followed>,
+) -> String {
     let window = detail_window(run, options.events_max);
     let mut strings = StringInterner::default();
     let mut data = ViewerData::events(run, plan, options, window.clone(), &mut strings);
@@ -80,7 +90,7 @@ pub fn page(run: &Run, plan: &Plan, options: &PageOptions) -> String {
     data.add_charts(run, plan);
     data.choose_lead_charts(run, story.as_ref());
     data.strings = strings.into_strings();
-    document::document(run, plan, story.as_ref(), options, &data)
+    document::document(run, plan, story.as_ref(), followed, options, &data)
 }
 
 /// The JSON data that the viewer reads.

@@ -14,6 +14,7 @@ mod account;
 mod causes;
 mod cluster;
 mod deliveries;
+mod disk_faults;
 mod endless;
 mod events;
 mod exchanges;
@@ -29,6 +30,7 @@ mod protocol_turns;
 mod replay;
 mod request;
 mod responses;
+mod scripted;
 mod selection;
 pub(super) mod sequence;
 mod setup;
@@ -42,8 +44,9 @@ mod tests;
 mod traced;
 pub(super) mod waterfall;
 
+pub(super) use disk_faults::effects as disk_effects;
 pub(super) use file_names::{describe_series, is_same_series};
-pub(crate) use follow::follow;
+pub(crate) use follow::{Followed, follow};
 pub(crate) use key::Key;
 pub(crate) use lines::{Length, step_lines};
 pub(super) use replay::describe_records;
@@ -284,6 +287,9 @@ impl Story {
         let file_crash = storage::add_steps(&wording, witness, &mut offered);
         offered.extend(short_writes::steps(run, witness));
         offered.extend(traced::steps(run, witness, &offered));
+        if wanted == Faults::Nearby {
+            offered.extend(scripted::steps(&wording, &offered, draft.last_cause_at));
+        }
 
         let Selected { told, untold } = selection::select(run, offered, draft.room);
         let mut steps = selection::merge(run, &told);

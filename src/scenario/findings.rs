@@ -107,7 +107,7 @@ pub(crate) fn value_at(signals: &[Signal], index: usize) -> Option<DecodedValue>
 }
 
 /// Returns the named event of a signal, or else its custom value.
-fn event_at(
+pub(crate) fn event_at(
     types: &Arc<EventTypes>,
     catalog: &Catalog,
     signals: &[Signal],
@@ -120,8 +120,10 @@ fn event_at(
             .rfind(|it| matches!(it.what, SignalKind::Invoked(invoked, ..) if invoked == op)),
         _ => None,
     };
-    let is_request = |it: &&Signal| invocation.is_some_and(|invoked| invoked.event == it.event);
-    let mut own: Vec<Signal> = signals.iter().filter(is_request).copied().collect();
+    let mut own = Vec::<Signal>::new();
+    if let Some(invoked) = invocation {
+        own.extend(signals.iter().filter(|it| it.event == invoked.event));
+    }
     if invocation != Some(&signals[index]) {
         own.extend(parts(signals, index));
     }

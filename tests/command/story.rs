@@ -8,6 +8,8 @@
 
 mod deliveries;
 mod mechanisms;
+mod pictures;
+mod scripts;
 mod slices;
 
 use std::{fs, path::Path, process::Command};
@@ -358,7 +360,10 @@ fn the_suggested_follow_command_lists_only_the_events_of_its_key() {
     assert!(!followed.contains("order 3"), "{followed}");
     let transaction =
         call(0, "run two_phase_commit/coordinator_dies_in_the_window --follow txn=15");
-    assert!(transaction.contains("txn.voted") && !transaction.contains("txn 16"), "{transaction}");
+    assert!(
+        transaction.contains("voted yes on t15") && !transaction.contains("t16"),
+        "{transaction}"
+    );
 }
 
 #[test]

@@ -196,9 +196,9 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
             },
             GalleryRun {
                 scenario: "scenarios/wal/a_torn_tail_is_cut.ron",
-                seed: 1,
-                what: "The server crashes in the middle of its writes. Its recovery replays the \
-                       log, with every write that it had acknowledged.",
+                seed: 5,
+                what: "A crash tears a batch of writes. The recovery truncates the log at the \
+                       hole, and replays every write that the server had acknowledged.",
                 face: "recovery",
                 extent: Extent::Chart,
             },

@@ -62,6 +62,20 @@ pub struct RecoveredLog {
     pub(super) stale_frames: Vec<(u32, u32)>,
 }
 
+impl RecoveredLog {
+    /// If the segments have more data than this log, returns the LSN of their last intact entry, or
+    /// that of the log's if it is greater.
+    pub(crate) fn truncated(&self, segments: &[Segment]) -> Option<Lsn> {
+        let mut reader = FrameChainReader::new(segments, Verify::Alone);
+        reader.segment_index = self.segments.len().saturating_sub(1);
+        reader.log.offset = self.offset;
+        let rest = segments[reader.segment_index..].iter().flat_map(|segment| &segment.bytes);
+        let has_more = rest.skip(self.offset as usize).any(|byte| *byte != 0);
+        let intact = reader.later_frames().filter(|frame| frame.kind == Kind::Change);
+        has_more.then(|| intact.map(|frame| frame.lsn).fold(self.last, Lsn::max))
+    }
+}
+
 /// The error returned when synced log data is corrupt or missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CorruptionError {

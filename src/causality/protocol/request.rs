@@ -1,7 +1,7 @@
 //! The slice of one client request, which stands for a run without a violation.
 //!
 //! ```text
-//!   the request that a fault hit │ one that was refused or compensated │ the first that succeeded
+//!   the request of a damaged record │ one that a fault hit │ a refused one │ the first success
 //!      ├─▶ its facts, messages and lost messages
 //!      └─▶ the fault, and the recovery: the replayed log, the next message, the next request
 //! ```
@@ -9,7 +9,10 @@
 //! Every vertex is a root of the slice. The kind of its edge only says how much the story needs it.
 
 mod hits;
+mod script;
 mod work;
+
+pub(crate) use script::is_short_script;
 
 use self::{
     hits::{Effect, Hit, HitFinder, Origin, Recovery, answered_at, has_succeeded},
@@ -102,12 +105,16 @@ pub(crate) fn is_eventful(run: &Run) -> bool {
 }
 
 impl<'a> ProtocolGraph<'a> {
+    pub(crate) fn without_violation(run: &'a Run, faults: &'a Faults<'a>) -> Self {
+        Self::of(run, faults, "", &NO_WITNESS)
+    }
+
     /// Returns the graph and the slice of the request that stands for the run, if it has any.
     pub(crate) fn of_request(
         run: &'a Run,
         faults: &'a Faults<'a>,
     ) -> Option<(Self, Slice, Occasion)> {
-        let mut graph = Self::of(run, faults, "", &NO_WITNESS);
+        let mut graph = Self::without_violation(run, faults);
         let all = RequestWork::all(run, &graph.turns);
         let finder = HitFinder::new(&graph);
         let (index, hit, occasion) = choose(run, &all, &finder)?;
@@ -133,7 +140,7 @@ fn choose(
         let course = (hit.origin == Origin::Noise).then(|| course(hit.request));
         (hit.origin, hit.recovery, course, *hit)
     };
-    if let Some(hit) = hits.min_by_key(rank) {
+    if let Some(hit) = finder.damage(all).or_else(|| hits.min_by_key(rank)) {
         return Some((hit.request, Some(hit), Occasion::Fault));
     }
 
@@ -218,7 +225,11 @@ impl<'g> Request<'g> {
 
     /// Returns the steps with which the nodes got over the fault.
     fn recovery_edges(&self, hit: Hit, fault: &Fault<'_>) -> Vec<Edge> {
-        let mut edges = Vec::from_iter(self.first_receipt_after(fault).map(|it| ESSENTIAL.to(it)));
+        let mut edges = Vec::new();
+        if let Some(receipt) = self.first_receipt_after(fault) {
+            edges.push(ESSENTIAL.to(Vertex::Message(receipt.event)));
+            edges.extend(self.repairing_request(receipt));
+        }
         let outcome = self.news().rfind(|fact| self.finder.follows(fact, fault));
         edges.extend(outcome.map(|fact| ESSENTIAL.to(Vertex::Fact(fact.signal))));
         if fault.is_crash() {
@@ -242,12 +253,12 @@ impl<'g> Request<'g> {
 
     /// Returns the message with which the request went on at the nodes of a fault. After a lost one,
     /// that is its repetition if there is any.
-    fn first_receipt_after(&self, fault: &Fault<'_>) -> Option<Vertex> {
+    fn first_receipt_after(&self, fault: &Fault<'_>) -> Option<&'g TraceEntry> {
         if fault.kind == FaultKind::Duplicate {
             return None;
         }
         let is_at_fault = |end| fault.nodes.iter().any(|node| end == (*node).into());
-        let mut receipts = self.work.entries.iter().filter(|entry| {
+        let mut receipts = self.work.entries.iter().copied().filter(|entry| {
             (entry.kind == TraceKind::Deliver && entry.who != entry.peer)
                 && (fault.entry.event < entry.event && fault.until <= entry.at)
                 && (is_at_fault(entry.who) || is_at_fault(entry.peer))
@@ -257,8 +268,25 @@ impl<'g> Request<'g> {
             matches!(fault.kind, FaultKind::Loss(_))
                 && (receipt.peer, receipt.who, receipt.label) == (lost.who, lost.peer, lost.label)
         });
-        let first = repetition.or_else(|| receipts.next().filter(|it| it.at <= self.horizon()));
-        first.map(|receipt| Vertex::Message(receipt.event))
+        repetition.or_else(|| receipts.next().filter(|it| it.at <= self.horizon()))
+    }
+
+    /// If a later request has caused a receipt, as a read causes a repair, returns that request and the
+    /// response that made its node send the message.
+    fn repairing_request(&self, receipt: &TraceEntry) -> Vec<Edge> {
+        let run = self.graph.run;
+        let named = run.operation(receipt);
+        let later =
+            (self.index + 1..run.history.len()).find(|it| Some(run.history[*it].op) == named);
+        let Some(later) = later else { return Vec::new() };
+        let response =
+            self.graph.turns.input(receipt.cause).filter(|input| {
+                input.kind == TraceKind::Deliver && node_at(run, input.peer).is_some()
+            });
+        let mut responses = response.map(|last| self.graph.quorum(last)).unwrap_or_default();
+        responses.retain(|response| response.peer == receipt.who);
+        let messages = responses.into_iter().map(|response| Vertex::Message(response.event));
+        messages.chain([Vertex::Call(later)]).map(|vertex| ESSENTIAL.to(vertex)).collect()
     }
 
     /// Returns what a crashed node had stored of the request, and what its recovery found.
@@ -266,6 +294,11 @@ impl<'g> Request<'g> {
         let graph = self.graph;
         let node = crash.nodes[0];
         let mut edges = Vec::new();
+
+        // Without a restart, no edge leads to the fault that has kept its records from the disk.
+        let earlier = graph.faults.at(node, crash.entry.at..=crash.entry.at);
+        let mut of_disk = earlier.filter(|(_, fault)| fault.kind == FaultKind::Disk);
+        edges.extend(of_disk.next_back().map(|(fault, _)| IMPORTANT.to(fault)));
 
         let mut earlier = self.work.entries_at(node).filter(|it| it.event < crash.entry.event);
         let record = earlier.rfind(|entry| entry.kind == TraceKind::Force);

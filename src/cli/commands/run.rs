@@ -54,11 +54,11 @@ use crate::{
         charts::{self, Chart},
         event_format::EventFormatter,
         json, merged_log,
-        page::{PageOptions, page},
+        page::{PageOptions, page_following},
         panic::{with_panic, without_traceback},
         screen::ExpectationSummary,
         space_time::{SpaceTimeOptions, space_time},
-        story::Key,
+        story::{Followed, Key},
     },
     scenario::{
         accounting::{
@@ -106,7 +106,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     trace: bool,
 
-    /// Print the work on one key and the faults during it, such as order=8.
+    /// Print and draw the work on one key and the faults during it, such as order=8.
     #[arg(long, value_name = "FIELD=VALUE")]
     follow: Option<Key>,
 
@@ -605,13 +605,18 @@ impl ScenarioRunner<'_> {
             let expected = expectation(&self.file.plan, met).text;
             let command = self.environment.with_own_name(&self.reproduce());
             let options = PageOptions { command, expected, ..PageOptions::default() };
-            let page = page(run, &self.file.plan, &options);
+            let key = self.arguments.follow.as_ref().filter(|_| !run.is_unrecorded());
+            let followed = key.and_then(|key| Followed::of(run, key));
+            let page = page_following(run, &self.file.plan, &options, followed.as_ref());
             match requested {
                 Some(path) => page_elsewhere = Some((path, page)),
-                None => files.extend(report_files(run, &self.file.plan, page)),
+                None => {
+                    files.extend(followed.iter().flat_map(|followed| followed.files(run)));
+                    files.extend(report_files(run, &self.file.plan, page));
+                }
             }
         }
-        // A report has the log too.
+        // A report has the log too, and a sequence diagram of its own.
         let mut names = std::collections::BTreeSet::new();
         files.retain(|(name, _)| names.insert(name.clone()));
         let mut written = Vec::new();

@@ -17,6 +17,7 @@ impl Core {
         if matches!(job, AsyncJob::Log(_)) {
             let mode = self.setup.geometry.failed_sync;
             let stamp = self.stamp();
+            self.record_failed_sync(node, job);
             self.storage(node).fail_job(job, mode, stamp);
         }
         self.crash(node, self.crash_after_failed_sync(failure));

@@ -563,6 +563,9 @@ impl Core {
         if crash.mode != CrashMode::Wipe {
             self.record_lost_records(node, unsynced);
         }
+        if self.records_disks() {
+            self.end_exposures(node, TraceKind::Crash);
+        }
         self.count_fault_effect(crash.rule);
         self.signal(self.cause, SignalKind::Crashed(node));
         self.watch(Progress::Crashed(node));

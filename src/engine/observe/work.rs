@@ -165,6 +165,8 @@ pub(crate) enum Work {
     Replayed {
         checkpoint: u64,
         last: u64,
+        /// If it has ignored the rest of the log: the last intact record there, or else `last`.
+        truncated: Option<u64>,
     },
     /// A poll for changed rows: a predicate in the past tense, and the keys that it found.
     Polled {

@@ -166,6 +166,7 @@ impl Core {
             }
             HandleEffect::Sync { target, fails } => self.start_called_sync(node, &target, fails),
             HandleEffect::NoSpace(_) | HandleEffect::ShortWrite(_) => {
+                self.record_full_disk(node);
                 let ends = (node.into(), node.into());
                 self.trace_event(TraceKind::FileWrite, ends, u16::MAX, 0, || effect.to_string());
                 if let HandleEffect::ShortWrite(write) = effect {

@@ -195,7 +195,11 @@ impl Core {
     /// Applies a completed job to storage.
     pub(crate) fn apply_disk_job(&mut self, node: NodeId, job: AsyncJob) {
         let now = self.now();
-        if let Some(rule) = self.storage(node).complete_job(job, now) {
+        let misdirected_by = match self.records_disks() {
+            true => self.complete_recorded_job(node, job),
+            false => self.storage(node).complete_job(job, now),
+        };
+        if let Some(rule) = misdirected_by {
             self.count_fault_effect(rule);
         }
     }
@@ -205,6 +209,7 @@ impl Core {
         let mode = self.setup.geometry.failed_sync;
         let stamp = self.stamp();
         let is_of_all = self.storage(node).disk().is_syncing_all();
+        self.record_failed_sync(node, job);
         self.storage(node).fail_job(job, mode, stamp);
         self.observer.counters_mut().disk.failed_syncs += 1;
         let target = match job {
@@ -270,7 +275,10 @@ impl Core {
         let change = match *effect {
             FileEffect::Create(name) | FileEffect::MakeDirectory(name) => FileChange::Create(name),
             FileEffect::Reserve(..) => return,
-            FileEffect::Write(name, offset, ref bytes) => write(name, offset, bytes),
+            FileEffect::Write(name, offset, ref bytes) => {
+                self.expose_write(node, name, offset, bytes);
+                write(name, offset, bytes)
+            }
             FileEffect::WriteOpen(file, offset, ref bytes) => write(file.name, offset, &bytes.0),
             FileEffect::SetLength(file, to) => {
                 let from = self.storage(node).disk().open_length(file.id).unwrap_or(0);
@@ -297,6 +305,7 @@ impl Core {
     pub(crate) fn has_room(&mut self, node: NodeId) -> bool {
         let now = self.now();
         let Some((_, rule)) = self.storage(node).device().full_until(now) else { return true };
+        self.record_full_disk(node);
         self.count_fault_effect(rule);
         false
     }
@@ -310,7 +319,10 @@ impl Core {
     ) {
         match self.resolve_disk_fault(rule, node, fault) {
             DiskFault::Rots { file, sector: Some(sector) } => {
-                self.storage(node).disk_mut().flip_bit(file.as_deref(), sector, rule);
+                let flipped = self.storage(node).disk_mut().flip_bit(file.as_deref(), sector, rule);
+                if let Some((file, offset)) = flipped {
+                    self.record_bit_rot(node, file, offset);
+                }
             }
             fault => self.storage(node).device_mut().inject(&fault, until, rule),
         }

@@ -30,6 +30,19 @@ pub(crate) enum WriteName {
     Numbered { noun: &'static str, plural: &'static str, number: u32 },
 }
 
+impl WriteName {
+    /// The noun of the entries of a write-ahead log.
+    pub(crate) const RECORD: &str = "record";
+
+    /// Returns its log sequence number, if it is such an entry.
+    pub(crate) fn record(self) -> Option<u32> {
+        match self {
+            Self::Numbered { noun: Self::RECORD, number, .. } => Some(number),
+            _ => None,
+        }
+    }
+}
+
 impl std::fmt::Display for WriteName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {

@@ -48,6 +48,7 @@ impl Wal {
         ctx.note(|| Work::Replayed {
             checkpoint: checkpoint.redo_lsn.0.into(),
             last: log.last.0.into(),
+            truncated: log.truncated(&segments).map(|lsn| lsn.0.into()),
         });
         for entry in &mut log.entries {
             let change = Change::decode(&List::from(std::mem::take(&mut entry.payload)));

@@ -4,13 +4,13 @@
 //!   trace entries ──▶ "w1 paused for 600ms" · "Changed message (a -> b) lost"
 //! ```
 //!
-//! Limits: the trace does not record when a disk fault or a slowdown ends, so only its start is
-//! shown. Of the messages that a fault rule delays or duplicates, only the first is known.
+//! Limits: a slowdown is shown only at its start, and another fault of a disk at its first effect.
+//! Of the messages that a fault rule delays or duplicates, only the first is known.
 
 use crate::{
     base::order::Order as _,
     engine::{faults::FaultClass, network::LossReason},
-    report::{prelude::*, text::format_duration},
+    report::{prelude::*, story::disk_effects, text::format_duration},
     scenario::run::RuleReport,
 };
 
@@ -46,14 +46,26 @@ pub(super) fn of(run: &Run, spans: &RunSpans) -> Vec<Fault> {
         let what = "network partition".to_owned();
         faults.push(period(what, span.since, span.until, Scope::Partition));
     }
-    for span in &spans.down {
-        let what = format!("{} down", node_name(run, span.subject.node));
-        let mut fault = period(what, span.since, span.until, Scope::Node(span.subject.node));
-        if span.until == Some(span.since) {
-            fault.text = format!("{} restarted", node_name(run, span.subject.node));
+    // A crash during a recovery continues the band of the crash before it.
+    let mut crashes: Vec<_> = spans.down.iter().collect();
+    crashes.order_by_key(|span| (span.subject.node, span.since));
+    let outages = crashes.chunk_by(|one, next| {
+        one.subject.node == next.subject.node && one.until == Some(next.since)
+    });
+    for outage in outages {
+        let (node, since) = (outage[0].subject.node, outage[0].since);
+        let until = outage[outage.len() - 1].until;
+        let what = format!("{} down", node_name(run, node));
+        let mut fault = period(what, since, until, Scope::Node(node));
+        if until == Some(since) {
+            fault.text = format!("{} restarted", node_name(run, node));
         }
-        if !span.subject.data_loss.is_empty() {
-            fault.text = format!("{}, {}", fault.text, span.subject.data_loss);
+        if let count @ 2.. = outage.len() {
+            fault.text += &format!(" ({count} crashes)");
+        }
+        if let Some(loss) = outage.iter().map(|it| &it.subject.data_loss).find(|it| !it.is_empty())
+        {
+            fault.text += &format!(", {loss}");
         }
         faults.push(fault);
     }
@@ -86,6 +98,8 @@ fn node_name(run: &Run, node: NodeId) -> String {
 const MESSAGE_FAULTS_MAX: usize = 32;
 
 fn instant(run: &Run, entry: &TraceEntry) -> Option<Fault> {
+    let effect = (entry.kind == TraceKind::Disturb).then(|| disk_effects(run, entry));
+    let effect_at = effect.and_then(|effects| Some(effects.first()?.at));
     let text = match entry.kind {
         TraceKind::Lose(LossReason::Dropped | LossReason::Corrupt) => {
             format!("{} lost", message(run, entry))
@@ -95,6 +109,7 @@ fn instant(run: &Run, entry: &TraceEntry) -> Option<Fault> {
             let what = match class {
                 FaultClass::Slow => "slows down",
                 FaultClass::StallDisk => "disk stalls",
+                FaultClass::FailForce if effect_at.is_some() => "sync fails",
                 FaultClass::FailForce => "next sync fails",
                 FaultClass::Lie => "disk acknowledges sync without persisting",
                 FaultClass::FullDisk => "disk full",
@@ -116,7 +131,7 @@ fn instant(run: &Run, entry: &TraceEntry) -> Option<Fault> {
         }
         _ => return None,
     };
-    Some(Fault { since: entry.at, until: None, text, scope: Scope::Other })
+    Some(Fault { since: effect_at.unwrap_or(entry.at), until: None, text, scope: Scope::Other })
 }
 
 /// Describes the message that a fault rule delayed or duplicated when `event` was the latest event.

@@ -20,7 +20,7 @@ use crate::{
     report::{prelude::*, text::plural},
     trackers::{self, logs::LogTracker, sagas::SagaTimeline},
 };
-use std::fmt::Write as _;
+use std::{collections::BTreeSet, fmt::Write as _};
 
 /// Charts the number of running and compensating sagas, or returns `None` without sagas.
 pub(super) fn sagas(run: &Run) -> Option<Chart> {
@@ -92,6 +92,7 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
     if logged == 0 {
         return None;
     }
+    replace_beliefs(run, &mut points);
     let series = |column: usize| -> Vec<(Time, u64)> {
         points.iter().map(|(at, both)| (*at, both[column])).collect()
     };
@@ -104,9 +105,9 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
     };
     let changes = plural(peak(&risk), "change");
     let title = format!("A crash would lose up to {changes}{replica_note} (n = {logged})");
-    let description = "The number of logged changes that are not synced, and of those that a \
+    let description = "The number of logged changes that are not on the disk, and of those that a \
                        replica has not applied.";
-    let mut curves = vec![area_curve("logged, not synced", DANGER, run, &risk)];
+    let mut curves = vec![area_curve("logged, not on disk", DANGER, run, &risk)];
     if has_replica {
         curves.insert(0, area_curve("logged, not applied by a copy", ACCENT, run, &behind));
     }
@@ -118,6 +119,33 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
         _ = writeln!(csv, "{},{risk},{behind}", at.as_nanos());
     }
     Some(Chart { title, svg, csv })
+}
+
+/// Replaces the numbers of records that the nodes consider unsynced by those that their disks lack, if
+/// the run has recorded them.
+fn replace_beliefs(run: &Run, points: &mut Vec<(Time, [u64; 2])>) {
+    let records = || run.details().disks.exposed_records().map(|(_, it)| it);
+    let nodes: Set<NodeId> = records().map(|it| it.node).collect();
+    let mut series = vec![points.iter().map(|(at, [_, behind])| (*at, *behind)).collect()];
+    for node in nodes.iter() {
+        let periods = records().filter(|it| it.node == *node).map(|it| &it.period);
+        let end = |end: Time| Some(end).filter(|end| *end < Time::MAX);
+        series.push(open_counts(periods.map(|period| (period.start, end(period.end)))));
+    }
+    let [behind, risks @ ..] = &series[..] else { return };
+    if risks.is_empty() {
+        return;
+    }
+
+    let level = |counts: &Vec<(Time, u64)>, at: Time| {
+        counts[..counts.partition_point(|(since, _)| *since <= at)].last().map_or(0, |it| it.1)
+    };
+    let times: BTreeSet<Time> = series.iter().flatten().map(|(at, _)| *at).collect();
+    points.clear();
+    for at in times {
+        let risk = risks.iter().map(|risk| level(risk, at)).max().unwrap_or(0);
+        points.push((at, [risk, level(behind, at)]));
+    }
 }
 
 /// Returns the number of open spans at each instant where a span starts or ends.

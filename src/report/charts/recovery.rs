@@ -2,15 +2,14 @@
 //!
 //! ```text
 //!                          checkpoint ┊
-//!   the log at the crash   [1 … 40]   ┊ [41 … 61]  [62 63 64]  [65 … 68]     synced, or only written
-//!   the recovery           checkpoint ┊ replayed               lost
+//!   the log at the crash   [1 … 40]   ┊ [41 … 61]  [62 63 64]  [65 … 68]     what the disk held
+//!   the recovery           checkpoint ┊ replayed               lost or truncated
 //! ```
 //!
 //! Only the records at the boundaries have a cell, so the picture has the same size for every log.
 
 use super::Chart;
 use crate::{
-    base::order::Order as _,
     engine::{events::facts::Fact, observe::work::Work},
     report::{
         labels::{fit_lines, text_width},
@@ -34,9 +33,21 @@ pub(in crate::report) struct Recovery {
     node: String,
     crashed_at: Time,
     written: u64,
-    synced: u64,
     checkpoint: u64,
     recovered: u64,
+    ending: Ending,
+    /// The records that the disk did not hold at the crash, whatever the node believed.
+    missing: Table<u64, State>,
+}
+
+/// What a recovery has done about the records after those that it could read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// It has found none.
+    Absent,
+    /// It has discarded those up to this one.
+    Truncated(u64),
+    Refused,
 }
 
 /// What the picture says of a record in one row.
@@ -49,10 +60,14 @@ struct State {
 
 const SYNCED: State = State { word: "synced", colour: Colour::Blue, class: "mark" };
 const UNSYNCED: State = State { word: "not synced", colour: Colour::Orange, class: "mark pale" };
+const UNWRITTEN: State = State { word: "not on disk", colour: Colour::Red, class: "mark pale" };
+const DAMAGED: State = State { word: "damaged", colour: Colour::Red, class: "mark" };
 const CHECKPOINTED: State =
     State { word: "in the checkpoint", colour: Colour::Grey, class: "mark" };
 const REPLAYED: State = State { word: "replayed", colour: Colour::Green, class: "mark" };
 const LOST: State = State { word: "lost", colour: Colour::Red, class: "mark pale dashed" };
+const TRUNCATED: State = State { word: "truncated", ..LOST };
+const REFUSED: State = State { word: "not replayed: it refused to serve", ..LOST };
 
 /// A record, or several that are left out.
 struct Cell {
@@ -92,22 +107,53 @@ impl Recovery {
         let mut later = run.entries.iter().skip_while(|entry| entry.event <= crash.event);
         let boot = later.find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))?;
         let note = run.record().work.iter().find(|note| note.event == boot.event)?;
-        let Work::Replayed { checkpoint, last: recovered } = note.work else { return None };
 
         let (mut written, mut synced) = (0, 0);
+        let mut refused = None;
         for signal in &run.signals {
             match signal.what {
-                SignalKind::Crashed(_) if crash.event <= signal.event => break,
+                SignalKind::Stated(own, Fact::Refuses(lsn))
+                    if (own, signal.at) == (node, boot.at) =>
+                {
+                    refused = Some(lsn);
+                }
+                _ if crash.event <= signal.event => {}
                 SignalKind::Stated(own, Fact::Logged { lsn, .. }) if own == node => written = lsn,
                 SignalKind::Stated(own, Fact::Synced(lsn)) if own == node => synced = lsn,
                 SignalKind::Booted(own) if own == node => written = 0,
                 _ => {}
             }
         }
+        let mut missing = Table::new();
+        for (record, exposure) in run.details().disks.missing_records(node, crash.event) {
+            let state = match (exposure.is_damage, record <= synced) {
+                (true, _) => DAMAGED,
+                (false, true) => UNWRITTEN,
+                (false, false) => UNSYNCED,
+            };
+            missing.insert(record, state);
+        }
+
+        let (checkpoint, recovered, ending) = match note.work {
+            Work::Replayed { checkpoint, last, truncated } => (
+                checkpoint,
+                last,
+                truncated.map_or(Ending::Absent, |it| Ending::Truncated(it.max(last + 1))),
+            ),
+            // The log does not explain a refusal that is about a page or the checkpoint.
+            _ if missing.contains_key(&refused?) => (0, 0, Ending::Refused),
+            _ => return None,
+        };
         let written = written.max(synced).max(recovered);
-        let node = sanitize(run.catalog.node(node));
-        let crashed_at = crash.at;
-        (0 < written).then_some(Self { node, crashed_at, written, synced, checkpoint, recovered })
+        (0 < written).then(|| Self {
+            node: sanitize(run.catalog.node(node)),
+            crashed_at: crash.at,
+            written,
+            checkpoint,
+            recovered,
+            ending,
+            missing,
+        })
     }
 
     pub(in crate::report) const fn has_loss(&self) -> bool {
@@ -134,33 +180,41 @@ impl Recovery {
     fn title(&self) -> String {
         let replayed = describe_records(self.checkpoint + 1..=self.recovered);
         let lost = describe_records(self.recovered + 1..=self.written);
+        let decision = match self.ending {
+            Ending::Absent => format!("replayed {replayed} and lacked {lost}"),
+            Ending::Truncated(_) => format!("replayed {replayed} and truncated the rest"),
+            Ending::Refused => "refused to serve".to_owned(),
+        };
         let at = self.crashed_at.as_seconds_text(3);
-        format!(
-            "After the crash of {} at {at}, its recovery replayed {replayed} and lacked {lost}",
-            self.node
-        )
+        format!("After the crash of {} at {at}, its recovery {decision}", self.node)
     }
 
-    const fn before(&self, record: u64) -> State {
-        if record <= self.synced { SYNCED } else { UNSYNCED }
+    fn before(&self, record: u64) -> State {
+        self.missing.get(&record).copied().unwrap_or(SYNCED)
     }
 
     const fn fate(&self, record: u64) -> State {
-        if record <= self.checkpoint {
-            CHECKPOINTED
-        } else if record <= self.recovered {
-            REPLAYED
-        } else {
-            LOST
+        match self.ending {
+            Ending::Refused => REFUSED,
+            _ if record <= self.checkpoint => CHECKPOINTED,
+            _ if record <= self.recovered => REPLAYED,
+            Ending::Truncated(last) if record <= last => TRUNCATED,
+            _ => LOST,
         }
     }
 
     /// Divides the records into ranges whose states are equal.
     fn ranges(&self) -> Vec<RangeInclusive<u64>> {
-        let mut ends = vec![0, self.checkpoint, self.synced, self.recovered, self.written];
-        ends.order();
-        ends.dedup();
-        ends.windows(2).map(|pair| pair[0] + 1..=pair[1]).collect()
+        let states = |record| (self.before(record), self.fate(record));
+        let mut ranges = Vec::new();
+        let mut first = 1;
+        for last in 1..=self.written {
+            if last == self.written || states(last) != states(last + 1) {
+                ranges.push(first..=last);
+                first = last + 1;
+            }
+        }
+        ranges
     }
 
     /// Returns the cells, with at most `per_range` for each range.
@@ -192,6 +246,9 @@ impl Recovery {
         draw_row(picture, &columns, "log at the crash", &|record| self.before(record));
         draw_row(picture, &columns, "after the restart", &|record| self.fate(record));
 
+        if self.ending == Ending::Refused {
+            return;
+        }
         let index = columns.cells.partition_point(|cell| cell.first <= self.checkpoint);
         let label = match self.checkpoint {
             0 => "no checkpoint yet".to_owned(),

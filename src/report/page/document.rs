@@ -18,7 +18,7 @@ use super::{
         highlights::highlights,
         merged_log,
         panic::shown_name,
-        story::{Story, waterfall::Waterfall},
+        story::{Followed, Story, waterfall::Waterfall},
         svg::{escape, prose},
         text::plural,
     },
@@ -67,6 +67,7 @@ pub(super) fn document(
     run: &Run,
     plan: &Plan,
     story: Option<&Story>,
+    followed: Option<&Followed>,
     options: &PageOptions,
     data: &ViewerData<'_>,
 ) -> String {
@@ -93,8 +94,15 @@ pub(super) fn document(
         out += &other_violations(run, story);
     } else {
         out += &verdicts(run, options);
-        out.extend(opening::request_section(run, plan));
     }
+    out.extend(match followed {
+        Some(Followed { heading, story: steps }) => {
+            let id = if story.is_some() { "followed" } else { "opening" };
+            opening::steps_section(run, plan, id, heading, steps)
+        }
+        None if story.is_none() => opening::request_section(run, plan),
+        None => None,
+    });
     out += "<div id=\"lead-charts\"></div>\n";
     if !options.command.is_empty() {
         let command = escape(&options.command);

@@ -48,11 +48,21 @@ pub(super) fn section(
 /// Renders one request of a run without a violation, if it has any.
 pub(super) fn request_section(run: &Run, plan: &Plan) -> Option<String> {
     let request = RequestStory::of(run)?;
-    let story = &request.story;
+    steps_section(run, plan, "opening", request.heading, &request.story)
+}
+
+/// Renders steps that lead to no violation.
+pub(super) fn steps_section(
+    run: &Run,
+    plan: &Plan,
+    id: &str,
+    heading: &str,
+    story: &Story,
+) -> Option<String> {
     let recovery = Recovery::of(run, story).map(|recovery| recovery.inline().concat());
     Some(format!(
-        "<section id=\"opening\">\n<h2>{}</h2>\n<div class=\"explained\">{}{}</div>\n</section>\n",
-        request.heading(),
+        "<section id=\"{id}\">\n<h2>{}</h2>\n<div class=\"explained\">{}{}</div>\n</section>\n",
+        escape(heading),
         steps_html(run, plan, story),
         drawing(&(sequence_drawings(run, story)?.concat() + &recovery.unwrap_or_default())),
     ))

@@ -139,8 +139,8 @@ impl<'a> Wording<'a> {
 pub(super) fn note_step(run: &Run, note: &WorkNote) -> Option<Step> {
     let predicate = match &note.work {
         Work::Remark { text, .. } => text.clone(),
-        Work::Replayed { checkpoint, last } => {
-            return Some(super::replay::step(run, note, *checkpoint, *last));
+        Work::Replayed { checkpoint, last, truncated } => {
+            super::replay::describe(*checkpoint, *last, *truncated)
         }
         Work::Polled { text, keys } => format!("{text} → {}", plural(keys.len() as u64, "row")),
         _ => return None,

@@ -6,7 +6,7 @@
 //! ```
 
 use super::{
-    and_list,
+    and_list, disk_faults,
     events::{Wording, ends, payload_text},
     selection::{Candidate, Form},
     step::{ArrowStyle, Shape},
@@ -43,7 +43,7 @@ impl Wording<'_> {
         let entry = fault.entry;
         let step = match &fault.kind {
             FaultKind::Crash(down) => {
-                outage(run, fault, &crash_text(run, fault, down), "restarted")
+                outage(run, fault, &crash_text(self, fault, down), "restarted")
             }
             FaultKind::Pause => {
                 outage(run, fault, &format!("was paused {}", length(fault)), "resumed")
@@ -53,7 +53,10 @@ impl Wording<'_> {
                     format!("a partition {} {}", separation(run, entry, links), length(fault));
                 Step::new(None, &text, Shape::Band.mark(entry.at, &text))
             }
-            FaultKind::Clock | FaultKind::Disk | FaultKind::Slowdown => disturbance(run, entry),
+            FaultKind::Disk => {
+                disk_faults::step(run, entry).unwrap_or_else(|| disturbance(run, entry))
+            }
+            FaultKind::Clock | FaultKind::Slowdown => disturbance(run, entry),
             FaultKind::Loss(reason) => {
                 message(run, entry, ArrowStyle::Lost, fate(self, entry, *reason))
             }
@@ -86,13 +89,18 @@ fn outage(run: &Run, fault: &Fault<'_>, predicate: &str, ending: &str) -> Step {
     step
 }
 
-fn crash_text(run: &Run, crash: &Fault<'_>, down: &Downtime) -> String {
+fn crash_text(wording: &Wording<'_>, crash: &Fault<'_>, down: &Downtime) -> String {
+    let run = wording.run;
+    let previous = wording.faults.crash_before(down.node, EventId(crash.entry.event.0 - 1));
     let data_loss = &down.data_loss;
     // A system's story names the interrupted action in a step of its own.
     let is_named = |step: &u16| !run.catalog.is_system() && !run.catalog.is_omitted(*step);
     let moment = match down.next_step.filter(is_named) {
         Some(step) => format!(" just before step {}", run.catalog.step(step)),
         None if down.forcing.is_some() => " during a sync".to_owned(),
+        None if previous.is_some_and(|(_, it)| it.until == crash.entry.at) => {
+            " during its recovery".to_owned()
+        }
         None => String::new(),
     };
     let event = match (down.is_planned, data_loss.is_empty()) {

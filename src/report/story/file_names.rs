@@ -41,7 +41,7 @@ pub(super) fn describe_crash(crash: &FileCrash) -> String {
 }
 
 /// Lists changes. The numbered writes of one kind share a phrase.
-fn nouns(changes: &[&FileChange]) -> String {
+pub(super) fn nouns(changes: &[&FileChange]) -> String {
     let mut phrases = Vec::new();
     for change in changes {
         let phrase = match name_of(change) {

@@ -1,7 +1,7 @@
 //! Lists the work on one key, such as `order=8`.
 //!
 //! ```text
-//!   named events with that field ─┐
+//!   its requests and facts ───────┐
 //!   a system's work on it ────────┼─▶ fold repeats ──▶ steps
 //!   its lost messages ────────────┤
 //!   faults at those nodes ────────┘
@@ -11,20 +11,58 @@
 //! ends and its time, so it may belong to a concurrent call.
 
 use super::{
-    Key,
+    Key, Story,
     events::Wording,
+    protocol::ProtocolSlice,
     selection::{Candidate, fold, merge},
+    sequence::Sequence,
 };
 use crate::{
     base::{fields::Fields, symbol::Symbol},
     causality::{
-        faults::{FaultKind, Faults},
-        graph::{Place, Vertex},
+        faults::{FaultKind, Faults, node_at},
+        graph::{EdgeKind, Place, Slice, Vertex},
+        protocol::ProtocolGraph,
         system::activity::{Activity, Event, role_of},
     },
-    checkers::rules::Events as _,
+    checkers::rules::EventTypes,
+    engine::events::custom::ValueRole,
     report::prelude::*,
+    scenario::findings::{event_at, value_at},
 };
+use std::sync::Arc;
+
+/// The number of steps of a key that a report draws.
+const DRAWN_MAX: usize = 60;
+
+/// The work on the key of `--follow`, for a report.
+pub(crate) struct Followed {
+    pub(in crate::report) heading: String,
+    pub(in crate::report) story: Story,
+}
+
+impl Followed {
+    /// Returns `None` if nothing has the key. Of many steps, it keeps those up to the violation.
+    pub(crate) fn of(run: &Run, key: &Key) -> Option<Self> {
+        let mut steps = Some(follow(run, key)).filter(|steps| !steps.is_empty())?;
+        let mut heading = format!("The work on {key}");
+        if DRAWN_MAX < steps.len() {
+            heading += &format!(": {DRAWN_MAX} of {} steps", steps.len());
+            let violated_at = Story::of(run).and_then(|story| Some(story.steps.last()?.at));
+            steps.truncate(steps.partition_point(|it| Some(it.at) <= violated_at).max(DRAWN_MAX));
+            steps.drain(..steps.len() - DRAWN_MAX);
+        }
+        Some(Self { heading, story: Story::of_steps(steps) })
+    }
+
+    /// Returns the files of its sequence diagram.
+    pub(crate) fn files(&self, run: &Run) -> Vec<(String, String)> {
+        let Some(chart) = Sequence::of(run, &self.story).map(|it| it.chart()) else {
+            return Vec::new();
+        };
+        vec![("sequence.svg".to_owned(), chart.svg), ("sequence.csv".to_owned(), chart.csv)]
+    }
+}
 
 /// Returns the steps that concern a key, in the order of time.
 pub(crate) fn follow(run: &Run, key: &Key) -> Vec<Step> {
@@ -37,11 +75,18 @@ pub(crate) fn follow(run: &Run, key: &Key) -> Vec<Step> {
     let mut candidates =
         key.readings().iter().map(work_on).find(|work| !work.is_empty()).unwrap_or_default();
 
-    let nodes: Set<NodeId> = candidates.iter().filter_map(|it| it.step.node).collect();
+    // The receiver of a lost message has no step, if its crash is the reason.
+    let lanes = candidates.iter().flat_map(|it| it.step.marks[0].shape.lanes());
+    let receivers = lanes.filter(|_| !run.catalog.is_system()).filter_map(|it| node_at(run, it));
+    let nodes: Set<NodeId> =
+        candidates.iter().filter_map(|it| it.step.node).chain(receivers).collect();
     let times = || candidates.iter().map(|it| it.step.at);
-    if let Some((first, last)) = times().min().zip(times().max()) {
+    let ends = candidates.iter().map(|it| it.step.until.unwrap_or(it.step.at));
+    if let Some((first, last)) = times().min().zip(ends.max()) {
         for (vertex, fault) in faults.lasting() {
-            if fault.overlaps(&(first..=last)) && fault.nodes.iter().any(|it| nodes.contains(it)) {
+            let is_new = !candidates.iter().any(|it| it.vertices == [vertex]);
+            let is_at_node = fault.nodes.iter().any(|it| nodes.contains(it));
+            if is_new && is_at_node && fault.overlaps(&(first..=last)) {
                 candidates.push(Candidate::new(Some(vertex), wording.fault_step(fault)));
             }
         }
@@ -60,20 +105,42 @@ fn message_faults(
         .collect()
 }
 
+/// Returns the requests and the facts whose named events have the key.
+fn slice_of_key(graph: &ProtocolGraph<'_>, key: &Key) -> Slice {
+    let run = graph.run;
+    let types = Arc::new(EventTypes::of(&run.catalog));
+    let has_key = |signal: usize| {
+        let fields = event_at(&types, &run.catalog, &run.signals, signal).fields;
+        fields.iter().any(|(name, value)| *name == key.name && value.to_string() == key.value)
+    };
+    let call = |op| run.history.iter().position(|call| call.op == op).map(Vertex::Call);
+
+    let mut roots = Vec::new();
+    for (index, signal) in run.signals.iter().enumerate() {
+        let vertex = match signal.what {
+            SignalKind::Invoked(op, ..) | SignalKind::Ended(op, _) if has_key(index) => call(op),
+            SignalKind::Crashed(node) if has_key(index) => {
+                graph.faults.crash_before(node, signal.event).map(|(crash, _)| crash)
+            }
+            SignalKind::Stated(..) if graph.turns.statement(index).is_some() && has_key(index) => {
+                // The content of a custom request or response is a part of its call.
+                match value_at(&run.signals, index).map(|value| value.role) {
+                    Some(ValueRole::Asks(op) | ValueRole::Answers(op)) => call(op),
+                    _ => Some(Vertex::Fact(index)),
+                }
+            }
+            _ => None,
+        };
+        roots.extend(vertex.map(|vertex| EdgeKind::Effect.to(vertex)));
+    }
+    Slice::of(roots, &|_| Vec::new())
+}
+
 fn of_events(wording: &Wording<'_>, key: &Key) -> Vec<Candidate> {
     let run = wording.run;
-    let events = run.named_events();
-    let has_key = |event: &u32| {
-        events
-            .fields(*event)
-            .iter()
-            .any(|(name, value)| *name == key.name && value.to_string() == key.value)
-    };
-    let step = |event| Candidate::new(None, wording.cited_step(&events.cite(event)));
-    let own: Vec<_> = events.indices().filter(has_key).map(step).collect();
-    let told: Set<EventId> = own.iter().filter_map(|it| it.step.event).collect();
-    let calls = run.history.iter().filter(|call| told.contains(&call.invoked));
-    let operations: Set<_> = calls.map(|call| call.op).collect();
+    let graph = ProtocolGraph::without_violation(run, wording.faults);
+    let own = ProtocolSlice::new(&graph, &slice_of_key(&graph, key), wording, "").candidates();
+    let operations: Set<_> = own.iter().filter_map(|it| it.step.operation).collect();
     let is_own = |entry: &TraceEntry| {
         let fields = run.details().fields(entry.event);
         let mut numbers = fields.into_iter().flat_map(|fields| fields.numbers(&key.name));

@@ -102,7 +102,7 @@ const fn plural_name(kind: &FaultKind) -> &'static str {
 }
 
 /// Returns the rules that only delay messages a little. The trace has no entries for them.
-fn delay_rules(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Candidate> {
+pub(super) fn delay_rules(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Candidate> {
     let has_long_delay = wording.faults.all.iter().any(|it| matches!(it.kind, FaultKind::Delay(_)));
     let mut steps = Vec::new();
     let rules = &wording.run.rules;

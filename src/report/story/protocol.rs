@@ -8,6 +8,7 @@
 //! A message is implied if a fact of the slice already says that it was sent or handled.
 
 use super::{
+    disk_faults::{is_falsely_synced, lacks_records},
     events::{Wording, note_step, payload_text},
     selection::{Candidate, Form},
     step::{ArrowStyle, Mark, Shape},
@@ -171,7 +172,11 @@ impl<'a> ProtocolSlice<'a> {
         // A recovery reads the page cache, which can hold data that a failed sync has dropped.
         let is_booting = turns.input(event).is_some_and(|input| input.kind == TraceKind::Boot);
         let (predicate, is_sync) = match statement.fact {
-            Fact::Synced(record) if is_booting || may_have_skipped_sync(run, statement) => {
+            Fact::Synced(record)
+                if is_booting
+                    || may_have_skipped_sync(run, statement)
+                    || lacks_records(run, statement.node, record, event) =>
+            {
                 (format!("treated its log as synced up to record {record}"), false)
             }
             fact => (
@@ -204,7 +209,7 @@ impl<'a> ProtocolSlice<'a> {
         }
 
         let is_forced = statement.entry.is_some_and(|entry| entry.kind == TraceKind::Force);
-        if is_forced || is_sync {
+        if (is_forced || is_sync) && !is_falsely_synced(run, event) {
             step.marks[0].shape = Shape::Sync(statement.node.into());
         }
         let is_implied = is_recovered && path.edge.kind == EdgeKind::SameSubject;
@@ -396,7 +401,9 @@ impl<'a> ProtocolSlice<'a> {
         let node = NodeId(record.who.0);
         let mut later = self.graph.faults.at(node, record.at..=Time::MAX);
         let crash = later.find(|(_, it)| it.is_crash() && record.event < it.entry.event);
-        if crash.is_none_or(|(_, crash)| self.graph.is_synced_before(record, crash)) {
+        if crash.is_none_or(|(_, crash)| self.graph.is_synced_before(record, crash))
+            && !is_falsely_synced(run, record.event)
+        {
             step.marks[0].shape = Shape::Sync(record.who);
         }
         step.in_event(record.event)

@@ -1,4 +1,5 @@
-//! The story of a run without a violation: one client request, and what it has survived.
+//! The story of a run without a violation: one client request, and what it has survived. The story
+//! of a short script has all its requests.
 //!
 //! ```text
 //!   0.010s   client1 asked p to write 1 to key 1 (o1) → succeeded at 0.014s
@@ -13,13 +14,16 @@ use super::{
     events::Wording,
     follow,
     protocol::ProtocolSlice,
-    selection::{merge, select},
+    scripted,
+    selection::{Candidate, merge, select},
     step::{ArrowStyle, Mark, Shape},
+    storage,
 };
 use crate::{
     causality::{
         faults::{Faults, node_at},
-        protocol::{Occasion, ProtocolGraph},
+        graph::Vertex,
+        protocol::{Occasion, ProtocolGraph, is_short_script},
         system::executions::REQUEST,
     },
     engine::events::operations::{OpOutcome, Operation},
@@ -28,6 +32,8 @@ use crate::{
 
 /// For each distance, the number of steps up to which the story takes one at that distance.
 const ROOM: [usize; 6] = [12, 12, 11, 8, 6, 4];
+/// The further steps for each further request or fault of a short script.
+const SCRIPT_ROOM: usize = 2;
 /// The number of a system's steps that are shown: about as many as the story of a failure has.
 const SYSTEM_STEPS_MAX: usize = 16;
 /// The number of a system's requests that are searched for each kind of fault. Each search reads the whole run.
@@ -36,6 +42,8 @@ const SYSTEM_REQUESTS_MAX: usize = 4;
 pub(crate) struct RequestStory {
     pub(crate) story: Story,
     pub(crate) occasion: Occasion,
+    /// Says which requests the story follows.
+    pub(in crate::report) heading: &'static str,
 }
 
 impl RequestStory {
@@ -46,16 +54,66 @@ impl RequestStory {
         }
         let faults = Faults::of(run);
         let wording = Wording::of(run, &faults);
+        if is_short_script(run) && !run.history.is_empty() {
+            return Some(Self::of_script(&wording));
+        }
         if run.catalog.is_system() {
             return Self::of_system(&wording);
         }
 
         let (graph, slice, occasion) = ProtocolGraph::of_request(run, &faults)?;
         let worded = ProtocolSlice::new(&graph, &slice, &wording, "");
-        let mut steps = merge(run, &select(run, worded.candidates(), &ROOM).told);
-        add_requests_of_replies(&worded, &mut steps);
-        worded.add_causes(&mut steps);
-        Some(Self { story: Story::of_steps(steps), occasion })
+        let mut offered = worded.candidates();
+        let crashes = offered.iter().filter_map(|it| run.entry(it.step.event?));
+        let outcomes: Vec<_> = crashes.filter_map(|it| storage::crash_outcome(run, it)).collect();
+        offered.extend(outcomes);
+        Some(Self::new(worded.select(offered, &ROOM), occasion))
+    }
+
+    fn new(steps: Vec<Step>, occasion: Occasion) -> Self {
+        let heading = match occasion {
+            Occasion::Fault => "A request that a fault hit",
+            Occasion::Refusal => "A request that was refused or compensated",
+            Occasion::Ordinary => "One request",
+        };
+        Self { story: Story::of_steps(steps), occasion, heading }
+    }
+
+    /// Returns the story of all requests and faults.
+    fn of_script(wording: &Wording<'_>) -> Self {
+        let run = wording.run;
+        let requests = run.history.len();
+        let outages = wording.faults.lasting().count();
+        let (steps, occasion) = if run.catalog.is_system() {
+            let mut offered = Vec::new();
+            for (index, call) in run.history.iter().enumerate() {
+                offered.push(Candidate::new(Some(Vertex::Call(index)), wording.call_step(call)));
+                let work = system_work(wording, call).into_iter();
+                let work = work.filter(|step| step.kind != StepKind::Fault);
+                let share = work.take(SYSTEM_STEPS_MAX.div_ceil(requests));
+                offered.extend(share.map(|step| Candidate::new(None, step).required()));
+            }
+            offered.extend(scripted::steps(wording, &offered, Time::MAX));
+            (merge(run, &select(run, offered, &ROOM).told), Occasion::Ordinary)
+        } else {
+            let (graph, slices) = ProtocolGraph::of_script(run, wording.faults);
+            let worded = ProtocolSlice::new(&graph, &slices.work, wording, "");
+            let mut offered = worded.candidates();
+            let main = ProtocolSlice::new(&graph, &slices.main, wording, "").candidates();
+            let told = select(run, main, &ROOM).told;
+            let told: Set<Vertex> = told.into_iter().flat_map(|it| it.vertices).collect();
+            let is_told = |it: &&Candidate| it.vertices.iter().any(|it| told.contains(it));
+            let required: Vec<_> = offered.iter().filter(is_told).cloned().collect();
+            offered.extend(required.into_iter().map(Candidate::required));
+            offered.extend(scripted::steps(wording, &offered, Time::MAX));
+            let room =
+                ROOM.map(|room| room + SCRIPT_ROOM * (requests - 1 + outages.saturating_sub(1)));
+            (worded.select(offered, &room), slices.occasion)
+        };
+
+        let has_fault = steps.iter().any(|step| step.kind == StepKind::Fault);
+        let story = Self::new(steps, if has_fault { Occasion::Fault } else { occasion });
+        if requests == 1 { story } else { Self { heading: "All requests", ..story } }
     }
 
     fn of_system(wording: &Wording<'_>) -> Option<Self> {
@@ -66,7 +124,7 @@ impl RequestStory {
         for call in calls_open_at(run, &lasting).chain(calls_open_at(run, &of_messages)) {
             let steps = system_steps(wording, call);
             if steps.iter().any(|step| step.kind == StepKind::Fault) {
-                return Some(Self { story: Story::of_steps(steps), occasion: Occasion::Fault });
+                return Some(Self::new(steps, Occasion::Fault));
             }
         }
 
@@ -75,17 +133,17 @@ impl RequestStory {
             let has_succeeded = matches!(call.ending, Some((_, OpOutcome::Ok(_))));
             (!has_succeeded, matches!(call.operation, Operation::Read { .. }))
         })?;
-        let story = Story::of_steps(system_steps(wording, call));
-        Some(Self { story, occasion: Occasion::Ordinary })
+        Some(Self::new(system_steps(wording, call), Occasion::Ordinary))
     }
+}
 
-    /// Says which request the story follows.
-    pub(in crate::report) const fn heading(&self) -> &'static str {
-        match self.occasion {
-            Occasion::Fault => "A request that a fault hit",
-            Occasion::Refusal => "A request that was refused or compensated",
-            Occasion::Ordinary => "One request",
-        }
+impl ProtocolSlice<'_> {
+    fn select(&self, offered: Vec<Candidate>, room: &[usize]) -> Vec<Step> {
+        let run = self.graph.run;
+        let mut steps = merge(run, &select(run, offered, room).told);
+        add_requests_of_replies(self, &mut steps);
+        self.add_causes(&mut steps);
+        steps
     }
 }
 
@@ -98,8 +156,12 @@ fn calls_open_at<'r>(run: &'r Run, times: &[Time]) -> impl Iterator<Item = &'r H
     open.take(SYSTEM_REQUESTS_MAX)
 }
 
+pub(super) fn system_work(wording: &Wording<'_>, call: &HistoryEntry) -> Vec<Step> {
+    follow(wording.run, &Key::new(REQUEST, &call.op.0.to_string()))
+}
+
 fn system_steps(wording: &Wording<'_>, call: &HistoryEntry) -> Vec<Step> {
-    let work = follow(wording.run, &Key::new(REQUEST, &call.op.0.to_string()));
+    let work = system_work(wording, call);
     [wording.call_step(call)].into_iter().chain(work).take(SYSTEM_STEPS_MAX).collect()
 }
 

@@ -172,10 +172,12 @@ impl Candidate {
     }
 }
 
-/// Orders steps by time. Those of one event keep their order.
+/// Orders steps by time. Those of one event keep their order, but a fact follows the decision behind it.
 pub(super) fn in_order(candidates: Vec<Candidate>) -> Vec<Candidate> {
     let mut numbered: Vec<_> = candidates.into_iter().enumerate().collect();
-    numbered.order_by_key(|(index, it)| (it.step.position(), *index));
+    numbered.order_by_key(|(index, it)| {
+        (it.step.position(), matches!(it.vertices[..], [Vertex::Fact(_), ..]), *index)
+    });
     numbered.into_iter().map(|(_, candidate)| candidate).collect()
 }
 

@@ -12,7 +12,8 @@
 //! the last changes of each file that it read. `shrink` leaves only the crashes that it needs.
 
 use super::{
-    events::Wording,
+    disk_faults,
+    events::{Wording, note_step},
     file_names::{describe_crash, describe_series, is_same_series, name_of},
     selection::Candidate,
     traced,
@@ -27,10 +28,9 @@ use crate::{
     engine::{
         faults::FaultClass,
         network::Endpoint,
-        observe::work::Work,
         storage::outcome::{Fate, FileChange, FileCrash, UnsyncedChange, WriteName},
     },
-    report::prelude::*,
+    report::{event_format::describe_lost_records, prelude::*, text::plural},
     scenario::run::RuleReport,
 };
 
@@ -81,13 +81,11 @@ pub(super) fn add_steps(
     }
     if let Some((_, crash)) = crashes.last() {
         told.extend(last_discard(run, crash.entry));
-        told.extend(refusal(run, crash.entry));
+        told.extend(decision(run, crash.entry));
     }
     if is_users(run) {
         told.extend(recovered_changes(run, &crashes, horizon, &told));
-        // The sync that failed says more than the earlier injection of its failure.
-        offered.retain(|it| !is_armed_sync_failure(run, it));
-        told.extend(disk_faults(wording, horizon));
+        told.extend(last_disk_faults(wording, horizon));
     }
     offered.extend(told.into_iter().map(Candidate::required));
     main
@@ -95,13 +93,6 @@ pub(super) fn add_steps(
 
 fn is_users(run: &Run) -> bool {
     run.catalog.is_users || run.catalog.runs_program
-}
-
-fn is_armed_sync_failure(run: &Run, candidate: &Candidate) -> bool {
-    let entry = candidate.step.event.and_then(|event| run.entry(event));
-    let rule = entry.filter(|it| it.kind == TraceKind::Disturb).and_then(|it| run.fault_rule(it));
-    !run.details().is_scripted
-        && rule.and_then(RuleReport::fault_class) == Some(FaultClass::FailForce)
 }
 
 fn is_told(told: &[Candidate], fault: EventId) -> bool {
@@ -134,10 +125,24 @@ fn step_at(run: &Run, entry: &TraceEntry, predicate: &str) -> Step {
     Step::of_node(run, NodeId(entry.who.0), entry.at, predicate).in_event(entry.event)
 }
 
-fn disk_step(run: &Run, entry: &TraceEntry, predicate: &str) -> Candidate {
-    let mut step = step_at(run, entry, &format!("disk {predicate}")).of_kind(StepKind::Fault);
-    step.text = step.text.replacen(" disk ", "'s disk ", 1);
-    Candidate::new(None, step)
+/// Tells what a crash has kept and lost of the node's files, or the records that its disk had falsely
+/// acknowledged. The restart of a user's protocol names those itself.
+pub(super) fn crash_outcome(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
+    let lost = run.details().lost_in(crash.event);
+    let predicate = match run.details().file_crash(crash.event) {
+        Some(outcome) => describe_crash(outcome),
+        None if !lost.first()?.was_acknowledged || is_users(run) => return None,
+        None if run.catalog.is_system() => {
+            format!("lost {}", plural(lost.len() as u64, "falsely synced record"))
+        }
+        None => format!("lost {}", describe_lost_records(lost)?),
+    };
+    Some(disk_step(run, crash, &predicate).required())
+}
+
+fn disk_step(run: &Run, crash: &TraceEntry, predicate: &str) -> Candidate {
+    let step = disk_faults::of_disk(run, NodeId(crash.who.0), crash.at, predicate);
+    Candidate::new(Some(Vertex::FileChange(crash.event)), step.in_event(crash.event))
 }
 
 /// Tells the unsynced changes, with one line for a series of writes to a file or of removals. If
@@ -210,34 +215,30 @@ fn last_discard(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
     Some(Candidate::new(Some(Vertex::FileChange(entry.event)), step))
 }
 
-/// Tells what the node has remarked during the boot after a crash, such as why it refuses to serve.
-fn refusal(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
+/// Tells what the recovery after a crash has replayed and truncated, or why it refuses to serve.
+fn decision(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
     let mut later = run.entries.iter().skip_while(|entry| entry.event <= crash.event);
     let boot = later.find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))?;
     let (index, note) =
         run.record().work.iter().enumerate().find(|(_, it)| it.event == boot.event)?;
-    let Work::Remark { text, .. } = &note.work else { return None };
-    Some(Candidate::new(Some(Vertex::Note(index)), step_at(run, boot, text)))
+    Some(Candidate::new(Some(Vertex::Note(index)), note_step(run, note)?))
 }
 
 /// Tells the last failed syncs, and the last other fault of a disk.
-fn disk_faults(wording: &Wording<'_>, horizon: EventId) -> Vec<Candidate> {
+fn last_disk_faults(wording: &Wording<'_>, horizon: EventId) -> Vec<Candidate> {
     let run = wording.run;
-    let earlier = run.entries.iter().rev().skip_while(|entry| horizon < entry.event);
-    let failed = earlier.filter(|entry| entry.kind == TraceKind::SyncFailed).take(FAILED_SYNCS_MAX);
-    let describe =
-        |entry: &TraceEntry| disk_step(run, entry, &format!("failed a sync of {}", entry.text));
-    let mut steps: Vec<Candidate> = failed.map(describe).collect();
-
-    let is_other = |fault: &Fault<'_>| {
+    let (mut failures, mut others) = (Vec::new(), Vec::new());
+    for (vertex, fault) in wording.faults.lasting().rev() {
+        if fault.kind != FaultKind::Disk || horizon < fault.entry.event {
+            continue;
+        }
         let class = run.fault_rule(fault.entry).and_then(RuleReport::fault_class);
-        fault.kind == FaultKind::Disk
-            && fault.entry.event <= horizon
-            && class != Some(FaultClass::FailForce)
-    };
-    let mut faults = wording.faults.all.iter().enumerate();
-    if let Some((index, fault)) = faults.rfind(|(_, fault)| is_other(fault)) {
-        steps.push(Candidate::new(Some(Vertex::Fault(index)), wording.fault_step(fault)));
+        if class != Some(FaultClass::FailForce) {
+            others.push((vertex, fault));
+        } else if disk_faults::effects(run, fault.entry).iter().any(|it| it.event <= horizon) {
+            failures.push((vertex, fault));
+        }
     }
-    steps
+    let told = failures.iter().take(FAILED_SYNCS_MAX).chain(others.first());
+    told.map(|(vertex, fault)| Candidate::new(Some(*vertex), wording.fault_step(fault))).collect()
 }

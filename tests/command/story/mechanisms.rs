@@ -15,7 +15,7 @@ fn assert_story(output: &str, steps: &[&str], absent: &[&str]) {
     }
 }
 
-fn scenario(name: &str) -> String {
+pub(super) fn scenario(name: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/command/story/scenarios");
     fs::read_to_string(folder.join(format!("{name}.ron"))).unwrap()
 }

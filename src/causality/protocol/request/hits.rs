@@ -73,8 +73,6 @@ pub(super) enum Recovery {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Severity {
-    /// A crash after which the node finds its files damaged.
-    Damage,
     Crash,
     Outage,
     LostMessage,
@@ -138,7 +136,6 @@ impl<'g> HitFinder<'g> {
 
         let ended_at = call.ending.map_or(Time::MAX, |(at, _)| at);
         let end = work.end().unwrap_or(Time::ZERO).max(ended_at);
-        // A node that refuses to recover has no further work, so a crash just after the end counts too.
         let period = call.invoked_at..=end.checked_add(LONG).unwrap_or(Time::MAX);
         for (vertex, fault) in self.graph.faults.lasting().filter(|it| it.1.overlaps(&period)) {
             let effect = match &fault.kind {
@@ -163,7 +160,7 @@ impl<'g> HitFinder<'g> {
             hits.push(Hit {
                 origin: self.origin(fault),
                 recovery: self.recovery(fault, call, work),
-                severity: self.severity(fault),
+                severity: Severity::of(fault),
                 is_unanswered: answered_at(call).is_none(),
                 effect,
                 is_unnoticed: answered_at(call).is_some_and(|at| at < fault.until)
@@ -176,6 +173,46 @@ impl<'g> HitFinder<'g> {
             });
         }
         hits
+    }
+
+    /// Returns the first crash after which a node has refused to serve, or else truncated its log. It
+    /// hits the request that wrote the unreadable record, or else the last one that was logged.
+    pub(super) fn damage(&self, all: &[RequestWork<'_>]) -> Option<Hit> {
+        let crashes = || self.graph.faults.lasting();
+        let refused = crashes().find_map(|(vertex, crash)| match self.refusal_after(crash)?.fact {
+            Fact::Refuses(record) => Some((vertex, crash, record)),
+            _ => None,
+        });
+        let truncated = crashes().find_map(|(vertex, crash)| {
+            match self.graph.run.record().work[self.note_after(crash)?].work {
+                Work::Replayed { last, truncated: Some(_), .. } => Some((vertex, crash, last + 1)),
+                _ => None,
+            }
+        });
+        let (vertex, crash, unreadable) = refused.or(truncated)?;
+
+        let mut writes = Vec::new();
+        for (request, work) in all.iter().enumerate() {
+            for fact in work.progress().filter(|it| crash.nodes == [it.node]) {
+                let is_unreadable =
+                    matches!(fact.fact, Fact::Logged { lsn, .. } if lsn == unreadable);
+                if !self.follows(fact, crash) {
+                    writes.push((is_unreadable, fact.signal, request));
+                }
+            }
+        }
+        Some(Hit {
+            origin: Origin::Injected,
+            recovery: Recovery::Resumed,
+            severity: Severity::Crash,
+            is_unanswered: false,
+            effect: Effect::Restored,
+            is_unnoticed: false,
+            is_minor: false,
+            fault: index_of(vertex),
+            gap: Duration::ZERO,
+            request: writes.into_iter().max()?.2,
+        })
     }
 
     /// Returns whether a node has refused a request at once during a fault, although it had served the
@@ -210,7 +247,7 @@ impl<'g> HitFinder<'g> {
         work.progress().any(|it| matches!(it.fact, Fact::Logged { lsn, .. } if lsn <= checkpoint))
     }
 
-    fn origin(&self, fault: &Fault<'_>) -> Origin {
+    pub(super) fn origin(&self, fault: &Fault<'_>) -> Origin {
         let sent_at = match fault.kind {
             FaultKind::Loss(_) | FaultKind::Delay(_) => fault.entry.at,
             FaultKind::Duplicate => self.graph.turns.send(fault.entry).unwrap_or(fault.entry).at,
@@ -241,9 +278,7 @@ impl<'g> HitFinder<'g> {
         if is_open || is_unfinished && gap < LONG {
             return Some((Effect::Interrupted, gap));
         }
-        let has_stored = work.progress().any(|fact| fact.node == node);
-        let is_refused = has_stored && self.refusal_after(crash).is_some();
-        (later.next().is_some() || is_refused).then_some((Effect::Restored, gap))
+        later.next().map(|_| (Effect::Restored, gap))
     }
 
     /// Returns the progress of a request. Every recovery reports a stored value again, so only the
@@ -273,9 +308,6 @@ impl<'g> HitFinder<'g> {
     }
 
     fn recovery(&self, fault: &Fault<'_>, call: &HistoryEntry, work: &RequestWork<'_>) -> Recovery {
-        if self.refusal_after(fault).is_some() {
-            return Recovery::Resumed;
-        }
         if !work.has_spread() && !has_succeeded(call) {
             return Recovery::None;
         }
@@ -299,18 +331,19 @@ impl<'g> HitFinder<'g> {
         };
         if fault.nodes.iter().any(is_resumed_at) { Recovery::Resumed } else { Recovery::Bypassed }
     }
+}
 
-    fn severity(&self, fault: &Fault<'_>) -> Severity {
+impl Severity {
+    const fn of(fault: &Fault<'_>) -> Self {
         match fault.kind {
-            FaultKind::Crash(_) if self.refusal_after(fault).is_some() => Severity::Damage,
-            FaultKind::Crash(_) => Severity::Crash,
-            FaultKind::Pause | FaultKind::Partition(_) => Severity::Outage,
-            FaultKind::Loss(_) => Severity::LostMessage,
+            FaultKind::Crash(_) => Self::Crash,
+            FaultKind::Pause | FaultKind::Partition(_) => Self::Outage,
+            FaultKind::Loss(_) => Self::LostMessage,
             FaultKind::Clock
             | FaultKind::Disk
             | FaultKind::Slowdown
             | FaultKind::Duplicate
-            | FaultKind::Delay(_) => Severity::Other,
+            | FaultKind::Delay(_) => Self::Other,
         }
     }
 }

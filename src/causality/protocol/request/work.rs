@@ -14,7 +14,7 @@ use super::super::{
 };
 use crate::{
     causality::{faults::node_at, prelude::*},
-    engine::events::facts::Fact,
+    engine::events::{facts::Fact, operations::Operation},
 };
 use std::collections::BTreeMap;
 
@@ -68,7 +68,8 @@ impl<'g> RequestWork<'g> {
         for statement in turns.statements.iter().filter(|it| !is_final_report(run, it)) {
             let of_turn = statement.entry.map_or(&[][..], |entry| turns.subjects(entry.event));
             let owner = claims.first_owner(&statement.subjects, statement.at);
-            let Some(owner) = owner.or_else(|| claims.first_owner(of_turn, statement.at)) else {
+            let owner = owner.or_else(|| claims.first_owner(of_turn, statement.at));
+            let Some(owner) = last_delete(run, statement).or(owner) else {
                 continue;
             };
             for subject in statement.subjects.iter().filter(|subject| !subject.is_key()) {
@@ -136,6 +137,13 @@ impl<'g> RequestWork<'g> {
     }
 }
 
+/// Returns the request behind the removal of a key, which has no value that would name it.
+fn last_delete(run: &Run, statement: &Statement<'_>) -> Option<usize> {
+    let Fact::Lacks { key } = statement.fact else { return None };
+    let earlier = &run.history[..run.history.partition_point(|it| it.invoked_at <= statement.at)];
+    earlier.iter().rposition(|call| call.operation == Operation::Delete { key })
+}
+
 /// Returns the request that has caused each entry within a few messages, without a timer in between.
 /// A user's protocol need not name its requests, and may send one type of message with and without any.
 fn causal_work(run: &Run) -> BTreeMap<EventId, usize> {
@@ -165,7 +173,7 @@ pub(super) fn boot_of<'a>(turns: &Turns<'a>, fact: &Statement<'_>) -> Option<&'a
 
 /// Returns whether a fact may only report a node's state at the end of the run. Such a fact borrows
 /// the run's last event.
-fn is_final_report(run: &Run, statement: &Statement<'_>) -> bool {
+pub(super) fn is_final_report(run: &Run, statement: &Statement<'_>) -> bool {
     let is_recovery = matches!(run.signals[statement.signal].what, SignalKind::Replayed(..));
     let is_logged_here = statement.entry.is_some_and(|entry| entry.kind != TraceKind::Timer);
     run.end.quiet_at <= statement.at && !is_recovery && !is_logged_here

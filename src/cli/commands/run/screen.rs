@@ -8,7 +8,8 @@
 
 use super::{ScenarioRunner, expectation, hints};
 use crate::{
-    causality::protocol::{Occasion, is_eventful},
+    base::text::sanitize::sanitize,
+    causality::protocol::{Occasion, is_eventful, is_short_script},
     cli::support::shell::shell_path,
     engine::sim::runner::StopReason,
     manual::preset::{footer, omissions_footer},
@@ -51,7 +52,7 @@ impl ScenarioRunner<'_> {
         let judged =
             JudgedRun { run, story: None, request: None, expect: &plan.expect, met, account };
         match &self.arguments.follow {
-            Some(key) if !run.is_unrecorded() => self.print_key(judged, key),
+            Some(key) if !run.is_unrecorded() => self.print_key(judged, key, &reports),
             _ => self.print_summary(judged, reports),
         }
         environment.print(&match presets::of(&plan.text) {
@@ -90,12 +91,13 @@ impl ScenarioRunner<'_> {
         self.environment.print(&brief_screen(&address, judged, &context, &commands));
     }
 
-    /// Returns the story of a request that a fault hit, or that was refused. A system's steps are too
-    /// many for a summary, and `--follow` prints them.
+    /// Returns the story of a request that a fault hit, or that was refused. Apart from a short script,
+    /// a system has too many steps for a summary, and `--follow` prints them.
     fn request_story(&self, run: &Run) -> Option<Story> {
         let is_complete = run.end.outcome == StopReason::Finished && !run.has_panicked();
         let is_short = run.counters.events <= REQUEST_STORY_EVENTS_MAX;
-        if !is_complete || !is_short || run.catalog.is_system() || !is_eventful(run) {
+        let is_concise = !run.catalog.is_system() || is_short_script(run);
+        if !is_complete || !is_short || !is_concise || !is_eventful(run) {
             return None;
         }
         let request = RequestStory::of(&*self.recorded(run)?)?;
@@ -109,7 +111,7 @@ impl ScenarioRunner<'_> {
         )
     }
 
-    fn print_key(&self, judged: JudgedRun<'_>, key: &Key) {
+    fn print_key(&self, judged: JudgedRun<'_>, key: &Key, reports: &[String]) {
         let run = judged.run;
         let lines = step_lines(&follow(run, key));
         if lines.is_empty() {
@@ -120,5 +122,8 @@ impl ScenarioRunner<'_> {
             self.environment.print(&format!("{address} --follow {key}\n\n  {lines}\n\n"));
         }
         self.environment.print(&verdict_text(judged));
+        if let Some(page) = reports.iter().find(|path| path.ends_with("report.html")) {
+            self.environment.print(&format!("reports   {}\n", sanitize(page)));
+        }
     }
 }

@@ -22,6 +22,7 @@ use crate::{
         prelude::*,
         storage::{
             disk::FileName,
+            effects::DiskHistory,
             outcome::{FileChange, FileCrash, ShortWrite},
         },
     },
@@ -69,6 +70,7 @@ pub(crate) struct RunDetails {
     pub(crate) answered_unknown: Vec<OpId>,
     /// The power failures that have met unsynced changes to files, in order.
     pub(crate) file_crashes: Vec<FileCrash>,
+    pub(crate) disks: DiskHistory,
     /// The writes that have stopped before their end, in order, each with the event that says so.
     pub(crate) short_writes: Vec<(EventId, ShortWrite)>,
     /// The events at which a node has closed its storage engine, in order.
@@ -100,6 +102,8 @@ pub(crate) struct RunDetails {
     pub(crate) broken_assumption: Option<&'static str>,
     /// Whether a script leaves nothing to chance, as that of a shrunk run does.
     pub(crate) is_scripted: bool,
+    /// Whether the scenario lists its requests one by one.
+    pub(crate) has_listed_requests: bool,
     /// Whether a script decides the latency of some messages.
     pub(crate) has_scripted_messages: bool,
     /// The node, the type and the delay of each timer that a script decides.
@@ -231,6 +235,7 @@ impl RunDetails {
         self.lost_records.clear();
         self.answered_unknown.clear();
         self.file_crashes.clear();
+        self.disks = DiskHistory::default();
         self.short_writes.clear();
         self.closes.clear();
         self.admin_requests.clear();

@@ -4,7 +4,14 @@
 //!   a fault ──▶ stable content ──the next power failure──▶ page cache ──read──▶ the fault has an effect
 //! ```
 
-use super::{Disk, FileId, SECTOR_BYTES, file::BitFlip};
+use super::{
+    Disk, FileId, FileName, SECTOR_BYTES,
+    file::{BitFlip, File},
+};
+use crate::{
+    base::list::List,
+    engine::storage::outcome::{FileChange, WriteNamer},
+};
 use std::ops::Range;
 
 const SECTOR: u32 = SECTOR_BYTES as u32;
@@ -25,16 +32,50 @@ impl Disk {
         exposed.filter_map(|flip| flip.rule.take()).collect()
     }
 
-    /// Redirects the first in-flight sector by half the file's length, overwriting another sector.
-    /// Returns whether its destination changed.
-    pub(crate) fn misdirect(&mut self, file: FileId) -> bool {
-        let Some(file) = self.files.get_mut(&file) else { return false };
+    /// Returns the first sector in flight, and the other sector half the file's length away from it.
+    pub(in crate::engine::storage) fn misdirection(&self, file: FileId) -> Option<(u32, u32)> {
+        let file = self.files.get(&file)?;
         let sectors = file.stable.len().div_ceil(SECTOR);
-        let Some(batch) = file.in_flight.as_mut() else { return false };
-        let Some(first) = batch.first_mut().filter(|_| sectors > 1) else { return false };
-        let intended = first.0;
-        first.0 = (intended + sectors.div_ceil(2)) % sectors;
-        first.0 != intended
+        let &(intended, _) = file.in_flight.as_ref()?.first().filter(|_| sectors > 1)?;
+        let actual = (intended + sectors.div_ceil(2)) % sectors;
+        (actual != intended).then_some((intended, actual))
+    }
+
+    /// Redirects the first sector in flight, so that it overwrites another. Returns whether it could.
+    pub(crate) fn misdirect(&mut self, file: FileId) -> bool {
+        let Some((_, actual)) = self.misdirection(file) else { return false };
+        self.file_mut(file).in_flight.as_mut().expect("a sync is in flight")[0].0 = actual;
+        true
+    }
+
+    /// Describes the data that the current sync of a file is writing.
+    pub(in crate::engine::storage) fn writes_in_flight(
+        &self,
+        file: FileId,
+        namer: Option<WriteNamer>,
+    ) -> Vec<FileChange> {
+        let Some(File { unsynced, .. }) = self.files.get(&file) else { return Vec::new() };
+        let mut changes = Vec::new();
+        for write in &unsynced.writes[unsynced.faked..][..unsynced.in_flight] {
+            let (file, range) = (write.name, write.range());
+            if !range.is_empty() && !write.has_failed {
+                let name = namer.and_then(|namer| namer(file, range.start, write.data()));
+                changes.push(FileChange::Write { file, range, name });
+            }
+        }
+        changes
+    }
+
+    /// Returns a range of a file as a read finds it, and as it survives every crash.
+    pub(in crate::engine::storage) fn cached_and_stable(
+        &self,
+        name: FileName,
+        range: &Range<u32>,
+    ) -> [List<u8>; 2] {
+        let cached = self.find(name).map(|file| &self.file(file).cached);
+        let entry = self.stable_directory.get(name);
+        let stable = entry.and_then(|it| self.files.get(&self.file_of(it))).map(|it| &it.stable);
+        [cached, stable].map(|content| content.map(|it| it.read(range.clone())).unwrap_or_default())
     }
 
     /// Counts the stable sectors of the files with this stem, or of all files for `None`.
@@ -50,21 +91,22 @@ impl Disk {
     }
 
     /// Permanently flips a bit in the `nth` stable sector. Reads see it after the next crash.
-    /// Bytes that have already rotted are skipped, because a second flip would repair them.
+    /// Bytes that have already rotted are skipped, because a second flip would repair them. Returns
+    /// the file and the offset of the byte.
     pub(in crate::engine::storage) fn flip_bit(
         &mut self,
         stem: Option<&str>,
         mut nth: u32,
         rule: u16,
-    ) {
+    ) -> Option<(FileName, u32)> {
         let found = self.stable_sectors_by_file(stem).find_map(|(file, sectors)| {
             if nth < sectors {
                 return Some(file);
             }
             nth -= sectors;
             None
-        });
-        let Some(file) = found.and_then(|found| self.files.get_mut(&found)) else { return };
+        })?;
+        let file = self.files.get_mut(&found)?;
         let start = nth * SECTOR;
         let sector = file.stable.read(start..start + SECTOR);
         let has_rotted = |index: usize| {
@@ -74,10 +116,11 @@ impl Disk {
         };
         let length = sector.len();
         let mut indexes = (0..length).map(|skip| (nth as usize * 37 + 11 + skip) % length);
-        let Some(index) = indexes.find(|index| !has_rotted(*index)) else { return };
+        let index = indexes.find(|index| !has_rotted(*index))?;
         let at = start + index as u32;
         let byte = sector[index] ^ 0x10;
         file.stable.write(at, &[byte]);
         file.bit_flips.push(BitFlip { at, byte, rule: Some(rule) });
+        Some((self.name_of(found).or(self.stable_directory.name_of(found))?, at))
     }
 }
