@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   sagas     ▁▃▅▅▂▁    running; darker: compensating        Planned ─▶ UndidStep ─▶ SagaEnded
-//!   at risk   ▁▂▁▂▁▂    logged, but unsynced or unapplied    Logged ─▶ Synced, Applied
+//!   at risk   ▁▂▁▂▁▂    logged, but not on disk or unapplied Logged ─▶ the disk, Applied
 //! ```
 //!
 //! Both count intervals that one fact opens and another closes. They show how long compensation
@@ -16,7 +16,14 @@ use super::{
     time_series::{self, Curve, Fill, Panel, TickLabels, step_path},
 };
 use crate::{
-    engine::events::facts::{Fact, SagaOutcome},
+    engine::{
+        events::{
+            facts::{Fact, SagaOutcome},
+            signal::Signal,
+        },
+        faults::FaultClass,
+        storage::effects::Exposure,
+    },
     report::{prelude::*, text::plural},
     trackers::{self, logs::LogTracker, sagas::SagaTimeline},
 };
@@ -124,14 +131,14 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
 /// Replaces the numbers of records that the nodes consider unsynced by those that their disks lack, if
 /// the run has recorded them.
 fn replace_beliefs(run: &Run, points: &mut Vec<(Time, [u64; 2])>) {
-    let records = || run.details().disks.exposed_records().map(|(_, it)| it);
-    let nodes: Set<NodeId> = records().map(|it| it.node).collect();
-    let mut series = vec![points.iter().map(|(at, [_, behind])| (*at, *behind)).collect()];
-    for node in nodes.iter() {
-        let periods = records().filter(|it| it.node == *node).map(|it| &it.period);
-        let end = |end: Time| Some(end).filter(|end| *end < Time::MAX);
-        series.push(open_counts(periods.map(|period| (period.start, end(period.end)))));
+    let mut periods = Table::<NodeId, Vec<(Time, Option<Time>)>>::new();
+    for (_, Exposure { node, period, .. }) in run.details().disks.exposed_records() {
+        let end = Some(period.end).filter(|end| *end < Time::MAX);
+        periods.entry_or_default(*node).push((period.start, end));
     }
+    add_faked_records(run, &mut periods);
+    let mut series = vec![points.iter().map(|(at, [_, behind])| (*at, *behind)).collect()];
+    series.extend(periods.values().map(|periods| open_counts(periods.iter().copied())));
     let [behind, risks @ ..] = &series[..] else { return };
     if risks.is_empty() {
         return;
@@ -145,6 +152,31 @@ fn replace_beliefs(run: &Run, points: &mut Vec<(Time, [u64; 2])>) {
     for at in times {
         let risk = risks.iter().map(|risk| level(risk, at)).max().unwrap_or(0);
         points.push((at, [risk, level(behind, at)]));
+    }
+}
+
+/// Adds a period for each change in the engine's log whose sync was faked. It ends with the node's next
+/// real sync or crash.
+fn add_faked_records(run: &Run, periods: &mut Table<NodeId, Vec<(Time, Option<Time>)>>) {
+    let effects = run.details().disks.effects.iter();
+    let faked: Vec<_> = effects.filter(|it| it.class == FaultClass::Lie).collect();
+    let is_faked =
+        |sync: &TraceEntry| faked.binary_search_by_key(&sync.event, |it| it.event).is_ok();
+    let is_change =
+        |signal: &&Signal| matches!(signal.what, SignalKind::Stated(_, Fact::Logged { .. }));
+    let changes: BTreeSet<EventId> =
+        run.signals.iter().filter(is_change).map(|it| it.event).collect();
+    let is_end = |it: &&TraceEntry| {
+        it.kind == TraceKind::Crash || it.kind == TraceKind::Durable && !is_faked(it)
+    };
+    let ends: Vec<&TraceEntry> = run.entries.iter().filter(is_end).collect();
+
+    for effect in &faked {
+        let later = &ends[ends.partition_point(|end| end.event < effect.event)..];
+        let end = later.iter().find(|end| end.who == effect.node.into()).map(|end| end.at);
+        for _ in effect.records.iter().filter(|record| changes.contains(record)) {
+            periods.entry_or_default(effect.node).push((effect.at, end));
+        }
     }
 }
 

@@ -10,7 +10,11 @@
 
 use super::Chart;
 use crate::{
-    engine::{events::facts::Fact, observe::work::Work},
+    engine::{
+        events::facts::Fact,
+        observe::work::Work,
+        storage::outcome::{Fate, FileChange},
+    },
     report::{
         labels::{fit_lines, text_width},
         picture::{Colour, FONT_SIZE, LINE_HEIGHT, MARGIN, Picture, SMALL_SIZE, Width},
@@ -38,6 +42,8 @@ pub(in crate::report) struct Recovery {
     ending: Ending,
     /// The records that the disk did not hold at the crash, whatever the node believed.
     missing: Table<u64, State>,
+    /// The records that the crash itself has lost or torn.
+    destroyed: Table<u64, State>,
 }
 
 /// What a recovery has done about the records after those that it could read.
@@ -66,6 +72,7 @@ const CHECKPOINTED: State =
     State { word: "in the checkpoint", colour: Colour::Grey, class: "mark" };
 const REPLAYED: State = State { word: "replayed", colour: Colour::Green, class: "mark" };
 const LOST: State = State { word: "lost", colour: Colour::Red, class: "mark pale dashed" };
+const TORN: State = State { word: "torn", ..DAMAGED };
 const TRUNCATED: State = State { word: "truncated", ..LOST };
 const REFUSED: State = State { word: "not replayed: it refused to serve", ..LOST };
 
@@ -90,7 +97,8 @@ impl Columns {
 
 impl Recovery {
     /// Returns the recovery after a crash of the story: the last one that has lost a record, or else
-    /// the first. If the story ends with a recovery that failed, an intact one would mislead.
+    /// the first. If the story ends with a refusal that the log does not explain, an intact one would
+    /// mislead.
     pub(in crate::report) fn of(run: &Run, story: &Story) -> Option<Self> {
         let events = story.steps.iter().filter(|step| step.is_lasting_fault());
         let entries = events.filter_map(|step| run.entry(step.event?));
@@ -134,6 +142,15 @@ impl Recovery {
             missing.insert(record, state);
         }
 
+        let mut destroyed = Table::new();
+        for write in run.details().file_crash(crash.event).iter().flat_map(|it| &it.changes) {
+            if let FileChange::Write { name: Some(name), .. } = write.change
+                && let Some(record) = name.record().filter(|_| write.fate != Fate::Kept)
+            {
+                destroyed.insert(record.into(), if write.fate == Fate::Lost { LOST } else { TORN });
+            }
+        }
+
         let (checkpoint, recovered, ending) = match note.work {
             Work::Replayed { checkpoint, last, truncated } => (
                 checkpoint,
@@ -153,6 +170,7 @@ impl Recovery {
             recovered,
             ending,
             missing,
+            destroyed,
         })
     }
 
@@ -193,13 +211,14 @@ impl Recovery {
         self.missing.get(&record).copied().unwrap_or(SYNCED)
     }
 
-    const fn fate(&self, record: u64) -> State {
+    fn fate(&self, record: u64) -> State {
+        let destroyed = self.destroyed.get(&record).copied();
         match self.ending {
             Ending::Refused => REFUSED,
             _ if record <= self.checkpoint => CHECKPOINTED,
             _ if record <= self.recovered => REPLAYED,
-            Ending::Truncated(last) if record <= last => TRUNCATED,
-            _ => LOST,
+            Ending::Truncated(last) if record <= last => destroyed.unwrap_or(TRUNCATED),
+            _ => destroyed.unwrap_or(LOST),
         }
     }
 

@@ -175,6 +175,7 @@ impl<'a> ProtocolSlice<'a> {
             Fact::Synced(record)
                 if is_booting
                     || may_have_skipped_sync(run, statement)
+                    || is_falsely_synced(run, event)
                     || lacks_records(run, statement.node, record, event) =>
             {
                 (format!("treated its log as synced up to record {record}"), false)

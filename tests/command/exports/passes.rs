@@ -239,8 +239,9 @@ fn the_picture_of_a_recovery_shows_the_checkpoint_and_the_replayed_and_lost_reco
 
 #[test]
 fn a_recovery_that_fails_is_not_pictured_by_an_earlier_one() {
-    let (run, plan) = record(&text_of("wal/a_restart_after_a_failed_sync_leaves_a_hole"), 1);
-    assert!(charts::all(&run, &plan).iter().all(|(name, _)| *name != "recovery"));
+    let recovery = chart(&text_of("wal/a_restart_after_a_failed_sync_leaves_a_hole"), "recovery");
+    assert_eq!(recovery.title, "After the crash of p at 0.200s, its recovery refused to serve");
+    assert!(recovery.csv.contains("\n362,"), "{}", recovery.csv);
 }
 
 #[test]
@@ -258,8 +259,8 @@ fn a_request_to_a_node_that_is_down_is_drawn_as_lost() {
         with_class(Document::parse(&svg).unwrap().root(), "untravelled").len()
     };
     assert_eq!(lost_arrows("30ms"), 0);
-    // The request itself, and the step that says why it was lost.
-    assert_eq!(lost_arrows("5ms"), 2);
+    // Both writes, and the step that says why they were lost.
+    assert_eq!(lost_arrows("5ms"), 3);
 }
 
 /// Returns the number of arrows that start above the crash of a diagram, and end below its restart.

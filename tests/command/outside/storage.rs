@@ -255,6 +255,15 @@ fn an_error_of_an_engine_is_no_panic_and_keeps_its_fingerprint() {
 }
 
 #[test]
+fn a_failed_sync_of_an_engine_is_told_once_with_its_bytes() {
+    let seed = failing_seed(&with_bug("sweep small_log.ron -n 100", "RetriedSync"), "crash_");
+    let story = screen(&with_bug(&format!("run small_log.ron@{seed}"), "RetriedSync"), 1);
+    let (_, data) = story.split_once("db's disk failed a sync of ").expect(&story);
+    assert!(data.split(' ').next().unwrap().ends_with(']'), "{story}");
+    assert!(!story.contains("sync failure injected"), "{story}");
+}
+
+#[test]
 fn the_story_of_the_built_in_log_names_the_removal_and_the_checkpoint() {
     let story = screen("run early_removal.ron", 1);
     for step in [

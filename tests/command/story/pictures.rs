@@ -48,8 +48,8 @@ impl Reported {
     fn at_risk(&self, at: u64) -> u64 {
         let csv = self.file("at_risk.csv");
         let rows = csv.lines().skip(1).map(|row| row.split(',').map_while(|it| it.parse().ok()));
-        let mut rows = rows.map(Vec::<u64>::from_iter);
-        rows.by_ref().take_while(|row| row[0] <= at * 1_000_000).last().unwrap()[1]
+        let rows = rows.map(Vec::<u64>::from_iter);
+        rows.take_while(|row| row[0] <= at * 1_000_000).last().map_or(0, |row| row[1])
     }
 }
 
@@ -87,6 +87,38 @@ fn a_faked_sync_leaves_its_record_at_risk() {
     ]);
     assert!(run.file("recovery.csv").ends_with("2,2,not on disk,lost\n"));
     assert_eq!([599, 799].map(|at| run.at_risk(at)), [0, 1]);
+}
+
+#[test]
+fn a_crash_that_keeps_an_older_version_of_a_faked_sector_loses_the_later_record() {
+    let text = with_disk_fault(r#"BadDisk(node: "p", how: Lies, for: "900ms")"#);
+    let text = text.replace(r#"At("500ms")"#, r#"At("50ms")"#);
+    let text = text.replace(r#"down: "100ms")"#, r#"down: "100ms", sectors: [0])"#);
+    let run = Reported::of(1, "version", &text, "");
+    run.assert_shows(&["disk kept record 1, and lost record 2", "replayed record 1"]);
+}
+
+#[test]
+fn a_replicated_log_on_a_lying_disk_is_at_risk_until_a_real_sync() {
+    let text = r#"Scenario(
+        title: "The primary's disk lies",
+        protocol: PrimaryReplica(),
+        workload: Requests([
+            (at: "100ms", node: "n1", ask: Write(key: 0, value: 1)),
+            (at: "300ms", node: "n1", ask: Write(key: 0, value: 2)),
+            (at: "500ms", node: "n1", ask: Read(key: 0)),
+        ]),
+        faults: [(id: "lie", when: At("50ms"), do: BadDisk(node: "n1", how: Lies, for: "100ms"))],
+        checks: [Linearizable],
+        run: (for: "2s", quiet_tail: "1s"),
+    )"#;
+    let run = Reported::of(0, "replicated", text, "");
+    run.assert_shows(&[
+        "disk acknowledged a sync of Logged(@1",
+        "treated its log as synced",
+        "write 2 to key 0",
+    ]);
+    assert_eq!([99, 299, 399].map(|at| run.at_risk(at)), [0, 1, 0]);
 }
 
 #[test]
@@ -142,7 +174,11 @@ fn a_recovery_tells_that_it_refuses_or_truncates_a_damaged_record() {
 
 #[test]
 fn a_torn_tail_is_told_with_its_truncation() {
-    Reported::shipped(0, "torn", "wal/a_torn_tail_is_cut@5").assert_shows(&[
+    let run = Reported::shipped(0, "torn", "wal/a_torn_tail_is_cut@5");
+    assert!(
+        run.file("recovery.csv").ends_with("73,74,not synced,lost\n75,79,not synced,truncated\n")
+    );
+    run.assert_shows(&[
         "as record 73",
         "disk kept records 75 to 79, and lost records 73 and 74",
         "truncated its log at the unreadable record 73",

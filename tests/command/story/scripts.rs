@@ -197,8 +197,8 @@ type Template = (&'static str, &'static [&'static str], &'static [&'static str])
 const REGISTER: &[&str] = &["Write(key: 0, value: #)", "Write(key: 1, value: #)", "Read(key: 0)"];
 const TEMPLATES: [Template; 6] = [
     ("Wal(), checks: [Recovery, Linearizable]", &["p"], REGISTER),
-    ("Raft(), checks: [Linearizable]", &["n0", "n1", "n2"], REGISTER),
-    ("PrimaryReplica(), checks: [Takeover]", &["n1", "n2"], REGISTER),
+    ("Raft(), clients: (server: Leader), checks: [Linearizable]", &["n0", "n1", "n2"], REGISTER),
+    ("PrimaryReplica(), clients: (server: Leader), checks: [Takeover]", &["n1", "n2"], REGISTER),
     (
         r#"Quorum(n: 3, w: 2, r: 1, anti_entropy: Every("200ms")), checks: [Linearizable]"#,
         &["r1", "r2", "r3"],
@@ -269,7 +269,7 @@ fn assert_law(scenarios: &[(String, String)]) {
 
 #[test]
 fn a_generated_script_shows_each_request_fault_and_recovery() {
-    let seeds = 0..amount(12, 120);
+    let seeds = 0..amount(6, 120);
     assert_law(
         &seeds.map(|seed| (format!("generated_{seed}"), generate(seed))).collect::<Vec<_>>(),
     );

@@ -181,6 +181,7 @@ fn a_cited_row_brings_the_write_of_the_column_that_the_rule_reads_and_the_crash_
             "app1 (hit #1) ran INSERT INTO t VALUES (2, 1, NULL) ON CONFLICT (id) DO UPDATE SET n = t.n + 1 RETURNING n → n 1",
             "✖ app1 crashed and was down for 100ms",
             "∅ app1 (hit #1) never finished",
+            "client2 asked gateway to run app.hit (id 1) (#2) → succeeded at 1.007s",
             "db1 committed an update of t (id 2, n 3 (was 2)) for request #3",
         ],
     );
@@ -222,6 +223,7 @@ fn a_write_that_replaces_the_value_of_a_later_request_brings_that_write() {
         &system(COUNTER, "", handlers, &rest),
         &[
             "app1 (fast #2) ran UPDATE t SET n = 2 WHERE id = 1",
+            "client3 asked gateway to run app.note (id 1) (#3) → succeeded at 0.047s",
             "app1 (slow #1) ran UPDATE t SET n = 1 WHERE id = 1",
             "db1 committed an update of t (id 1, n 1 (was 2)) for request #1",
         ],
@@ -241,12 +243,12 @@ fn a_run_with_two_faults_tells_both_and_the_job_that_its_crash_loses() {
         "disk",
         &system(COUNTER, r#"queues: {"jobs": (preset: Sidekiq)},"#, handlers, &rest),
         &[
-            "✖ app1's disk began to acknowledge syncs without persisting the data",
             "app1 (go #1) published Work to jobs",
             "jobs1 stored jobs.Work (id 1, request 1)",
             "app1 (Work #1) received the job (id 1) and acknowledged it at once",
             "✖ app1 crashed and was down for 100ms",
             "∅ app1 (Work #1) never finished",
+            "✖ app1's disk acknowledged a sync of 1 record of its log without persisting it",
             "∅ the workers of jobs never finished handling Work",
         ],
     );

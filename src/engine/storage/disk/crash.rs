@@ -242,9 +242,14 @@ impl Disk {
         let mut remains = self.remains_of_names(names);
         for (id, file) in &self.files {
             let unsynced = &file.unsynced;
-            let faked = file.drive_cache.iter().flat_map(|batch| batch.iter());
+            // The drive's cache has a version of a sector for each faked sync.
+            let faked = file.drive_cache.iter().flatten().map(|(sector, bytes)| {
+                let writes = &unsynced.writes[..unsynced.faked];
+                let last = writes.iter().rposition(|write| is_in_version(write, *sector, &bytes.0));
+                (*sector, last.map_or(unsynced.faked, |last| last + 1))
+            });
             let in_flight = file.in_flight.iter().flat_map(|batch| batch.iter());
-            let sectors = (faked.map(|(sector, _)| (*sector, unsynced.faked)))
+            let sectors = faked
                 .chain(in_flight.map(|(sector, _)| (*sector, unsynced.faked + unsynced.in_flight)))
                 .chain(file.dirty.iter().map(|sector| (*sector, unsynced.writes.len())));
             for ((sector, write_count), is_kept) in sectors.zip(&mut bits) {
@@ -260,6 +265,14 @@ impl Disk {
         }
         remains
     }
+}
+
+/// Returns whether a write touches a sector, and these bytes of that sector have its data.
+fn is_in_version(write: &UnsyncedWrite, sector: u32, bytes: &[u8]) -> bool {
+    let (range, start) = (write.range(), sector * SECTOR_BYTES as u32);
+    let shared = range.start.max(start)..range.end.min(start.saturating_add(SECTOR_BYTES as u32));
+    let within = |origin: u32| (shared.start - origin) as usize..(shared.end - origin) as usize;
+    !shared.is_empty() && bytes.get(within(start)) == write.data().get(within(range.start))
 }
 
 /// Describes one write. `kept` has the units that later writes keep, and gains those of this one.
