@@ -480,7 +480,7 @@ impl Runner<'_> {
         let plan = self.plan;
         details.is_scripted = plan.setup.script.otherwise == ScriptFallback::Calm;
         details.has_scripted_messages = details.is_scripted || plan.setup.script.has_messages();
-        details.has_listed_requests = !self.setup.workload.listed().is_empty();
+        details.listed_requests = self.setup.workload.listed().len();
         let setup = plan.setup.of_seed(seed);
         details.scripted_latencies = setup.script.latencies().collect();
         details.scripted_timers = setup.script.timers().collect();

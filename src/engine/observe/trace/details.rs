@@ -70,6 +70,7 @@ pub(crate) struct RunDetails {
     pub(crate) answered_unknown: Vec<OpId>,
     /// The power failures that have met unsynced changes to files, in order.
     pub(crate) file_crashes: Vec<FileCrash>,
+    /// The effects of the disks' faults, and what the disks have held. An outline has none.
     pub(crate) disks: DiskHistory,
     /// The writes that have stopped before their end, in order, each with the event that says so.
     pub(crate) short_writes: Vec<(EventId, ShortWrite)>,
@@ -102,8 +103,8 @@ pub(crate) struct RunDetails {
     pub(crate) broken_assumption: Option<&'static str>,
     /// Whether a script leaves nothing to chance, as that of a shrunk run does.
     pub(crate) is_scripted: bool,
-    /// Whether the scenario lists its requests one by one.
-    pub(crate) has_listed_requests: bool,
+    /// The number of requests that the scenario lists one by one.
+    pub(crate) listed_requests: usize,
     /// Whether a script decides the latency of some messages.
     pub(crate) has_scripted_messages: bool,
     /// The node, the type and the delay of each timer that a script decides.
