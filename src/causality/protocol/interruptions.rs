@@ -24,10 +24,12 @@ use crate::{
         faults::{CrashMode, FaultAction, script::RandomDecision},
     },
 };
-use std::cmp::Reverse;
+use std::{cmp::Reverse, mem::discriminant};
 
 /// The number of faults that join a slice only because they hit shared state.
 const SHARED_FAULTS_MAX: usize = 4;
+/// The number of further such faults, of other kinds.
+const FURTHER_FAULTS_MAX: usize = 2;
 /// The number of facts that are checked for a loss in a crash.
 const FACTS_MAX: usize = 100;
 /// The margins of timeouts and leases usually cover a smaller drift, in parts per million.
@@ -185,8 +187,20 @@ impl<'a> ProtocolGraph<'a> {
         faults.order_by_key(|(_, fault)| {
             since.saturating_since(fault.until).max(fault.entry.at.saturating_since(cited_at))
         });
-        faults.truncate(SHARED_FAULTS_MAX);
-        faults.into_iter().map(|(vertex, _)| EdgeKind::SharedState.to(vertex)).collect()
+        let mut further = faults.split_off(faults.len().min(SHARED_FAULTS_MAX));
+
+        // Without experiments, frequent crashes must not hide the partitions, or the other way round.
+        let mut rules = Set::new();
+        further.retain(|(_, fault)| {
+            !self.is_sliced()
+                && faults
+                    .iter()
+                    .all(|(_, near)| discriminant(&near.kind) != discriminant(&fault.kind))
+                && rules.insert(self.run.details().fault_rule(fault.entry.event))
+        });
+        further.truncate(FURTHER_FAULTS_MAX);
+        let nearest = faults.into_iter().map(|(vertex, _)| EdgeKind::SharedState.to(vertex));
+        nearest.chain(further.iter().map(|(vertex, _)| EdgeKind::SameSubject.to(*vertex))).collect()
     }
 
     /// Returns the faults that held a late message up.

@@ -35,7 +35,7 @@ const NEAR: u32 = 1;
 /// The distance that an ordinary step gains if another line implies it.
 const IMPLIED: u32 = 2;
 /// The numbers of faults of nodes and links, and of different faults of messages.
-const FAULTS_MAX: usize = 5;
+const FAULTS_MAX: usize = 6;
 const MESSAGE_FAULTS_MAX: usize = 3;
 /// The number of the nearest different steps that are considered.
 const CANDIDATES_MAX: usize = 500;
