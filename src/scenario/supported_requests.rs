@@ -100,7 +100,9 @@ fn request_span(text: &str, workload: &SyntaxNode, requested: RequestKind) -> Sp
     let mut requests = listed.filter_map(|line| line.field(text, "ask"));
     let number = |node: &SyntaxNode| node.field(text, "kind")?.text(text).parse::<u32>().ok();
     let is_match = |node: &&SyntaxNode| match requested {
-        RequestKind::Own { kind, .. } => number(node) == Some(kind),
+        RequestKind::Own { kind, .. } if node.name(text) == Some("Own") => {
+            number(node) == Some(kind)
+        }
         _ => node.name(text) == Some(requested.name()),
     };
     if let Some(request) = requests.find(is_match) {

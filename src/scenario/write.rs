@@ -31,12 +31,14 @@ use crate::{
         },
         time::Duration,
     },
+    engine::events::operations::Operation,
     engine::storage::images::CrashModel,
     engine::{
         events::request_kinds::RequestKind,
         faults::script::ScriptFallback,
         storage::device::{DiskModel, FailedSync},
     },
+    vocabulary::orders::OrderRequest,
 };
 use serde::Serialize;
 use std::fmt::Write;
@@ -108,6 +110,8 @@ const FAILED_SYNC: u32 = u32::MAX - 2;
 const FILE_SYSTEM: u32 = u32::MAX - 3;
 /// The original's sections with distributions, if they replace the constant latencies.
 const LATENCY_SECTIONS: u32 = u32::MAX - 4;
+/// Present if the protocol takes orders. Another may use the same type tags for requests of its own.
+const ORDERS: u32 = u32::MAX - 5;
 
 impl Draft {
     /// Returns the section `crash_images`, without the lines of faults that have been removed.
@@ -183,12 +187,25 @@ impl Draft {
         self.words.insert(LATENCY_SECTIONS, sections);
     }
 
+    /// Lets orders be written by name, if a protocol with these requests takes any.
+    pub(crate) fn name_orders(&mut self, supported: &[RequestKind]) {
+        if OrderRequest::is_among(supported) {
+            self.words.insert(ORDERS, String::new());
+        }
+    }
+
     /// Numbers the operations from 1, in order. Each keeps its custom request.
     pub(crate) fn renumber_operations(&mut self) {
         let mut old = std::mem::take(&mut self.words);
-        for key in
-            [NETWORK_OVERRIDES, LATENCY_SECTIONS, FILE_SYSTEM, FAILED_SYNC, CRASH_IMAGES, VERSION]
-        {
+        for key in [
+            NETWORK_OVERRIDES,
+            LATENCY_SECTIONS,
+            FILE_SYSTEM,
+            FAILED_SYNC,
+            CRASH_IMAGES,
+            VERSION,
+            ORDERS,
+        ] {
             self.words.extend(old.remove(&key).map(|text| (key, text)));
         }
         for (request, number) in self.operations.iter_mut().zip(1..) {
@@ -250,7 +267,10 @@ impl Draft {
     /// Formats a request, using its custom type if it has one.
     fn format_request(&self, request: &ScriptedRequest) -> String {
         let text = line(request);
-        match (self.custom_request(request), text.rfind("ask: ")) {
+        let is_order =
+            self.words.contains_key(&ORDERS) && matches!(request.ask, Operation::Own { .. });
+        let order = OrderRequest::of(request.ask).filter(|_| is_order).map(OrderRequest::written);
+        match (self.custom_request(request).or(order.as_deref()), text.rfind("ask: ")) {
             (Some(custom), Some(position)) => format!("{}ask: {custom})", &text[..position]),
             _ => text,
         }

@@ -191,6 +191,7 @@ impl<'a> Exporter<'a> {
         let mut draft = freeze(plan, &run);
         draft.words = model.written();
         draft.set_version(plan.version());
+        draft.name_orders(plan.catalog.requests);
         draft.set_crash_model(&plan.setup.options().crash_model);
         draft.script = ScriptText { otherwise: ScriptFallback::Calm, ..ScriptText::default() };
         (draft.latency, draft.client_latency) = (NEVER, NEVER);

@@ -82,6 +82,7 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
         quiet_tail: setup.heal_at.map(|at| end.saturating_since(at)),
     };
     draft.set_version(plan.version());
+    draft.name_orders(plan.catalog.requests);
     draft.set_crash_model(&setup.options().crash_model);
     draft.keep_writes(&kept);
     if setup.options().crash_model.states_failed_sync {

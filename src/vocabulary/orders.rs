@@ -16,7 +16,7 @@
 //! Limits: an item has 31 bits, a quantity 32.
 
 use crate::{
-    base::ids::OpId,
+    base::{ids::OpId, text::source::SyntaxNode},
     engine::{
         api::card::Tone,
         events::{facts::SagaOutcome, operations::Operation, request_kinds::RequestKind},
@@ -108,15 +108,67 @@ impl OrderRequest {
     }
 }
 
+/// The spelling of order requests in a scenario, such as `PlaceOrder(customer: 2, item: 4, quantity: 1)`.
+impl OrderRequest {
+    const KINDS: [RequestKind; 3] =
+        [PLACE_ORDER_REQUEST, CANCEL_ORDER_REQUEST, DECIDE_ORDER_REQUEST];
+
+    pub(crate) fn kind_named(name: &str) -> Option<RequestKind> {
+        Self::KINDS.into_iter().find(|kind| kind.name() == name)
+    }
+
+    /// Returns whether a protocol with these requests takes orders.
+    pub(crate) fn is_among(supported: &[RequestKind]) -> bool {
+        supported.contains(&PLACE_ORDER_REQUEST)
+    }
+
+    pub(crate) fn written(self) -> String {
+        match self {
+            Self::Place { customer, item, quantity } => {
+                format!("PlaceOrder(customer: {customer}, item: {item}, quantity: {quantity})")
+            }
+            Self::Cancel { order } => format!("CancelOrder(order: {})", order.0),
+            Self::Decide { order, way } => format!("DecideOrder(order: {}, way: {way:?})", order.0),
+        }
+    }
+
+    /// Reads what [`Self::written`] writes. An error is an example of the request.
+    pub(crate) fn parse(kind: RequestKind, text: &str, node: &SyntaxNode) -> Result<Self, String> {
+        let field = |name| node.field(text, name).map(|value| value.text(text));
+        let number = |name| field(name)?.parse::<u32>().ok();
+        let order = number("order").map(OpId);
+        let (request, field_count, example) = if kind == PLACE_ORDER_REQUEST {
+            let item = number("item").filter(|item| i32::try_from(*item).is_ok());
+            let request = match (number("customer"), item, number("quantity")) {
+                (Some(customer), Some(item), Some(quantity)) => {
+                    Some(Self::Place { customer, item, quantity })
+                }
+                _ => None,
+            };
+            (request, 3, "(customer: 2, item: 4, quantity: 1)")
+        } else if kind == CANCEL_ORDER_REQUEST {
+            (order.map(|order| Self::Cancel { order }), 1, "(order: 1)")
+        } else {
+            let way = match field("way") {
+                Some("Undo") => Some(OperatorDecision::Undo),
+                Some("TryAgain") => Some(OperatorDecision::TryAgain),
+                _ => None,
+            };
+            let request = order.zip(way).map(|(order, way)| Self::Decide { order, way });
+            (request, 2, "(order: 1, way: Undo)`, or `way: TryAgain")
+        };
+        let request = request.filter(|_| node.fields().len() == field_count);
+        request.ok_or_else(|| format!("{}{example}", kind.name()))
+    }
+}
+
 /// Formats an operation as an order if the protocol supports orders. Other protocols may use the
 /// same type tags differently.
 pub fn format_order(supported: &[RequestKind], operation: Operation) -> Option<String> {
     let Operation::Own { kind: tag, .. } = operation else { return None };
     let has_tag =
         |known: &RequestKind| matches!(known, RequestKind::Own { kind, .. } if *kind == tag);
-    let is_order = [PLACE_ORDER_REQUEST, CANCEL_ORDER_REQUEST, DECIDE_ORDER_REQUEST]
-        .iter()
-        .any(|o| has_tag(o) && supported.contains(o));
+    let is_order = OrderRequest::KINDS.iter().any(|o| has_tag(o) && supported.contains(o));
     OrderRequest::of(operation).filter(|_| is_order).map(|order| order.to_string())
 }
 

@@ -23,7 +23,7 @@ use crate::{
             request_kinds::RequestKind,
         },
     },
-    vocabulary::calls::Call,
+    vocabulary::{calls::Call, orders::OrderRequest},
     workload::prelude::*,
 };
 
@@ -36,7 +36,10 @@ pub(super) struct CustomRequest {
     /// The source text, which starts at byte `offset` of the scenario.
     text: String,
     offset: usize,
-    parsed: Option<(&'static CustomTypeInfo, CustomValue)>,
+    /// Set once the request is resolved.
+    kind: Option<RequestKind>,
+    /// An order has none, because its operation holds all its fields.
+    value: Option<CustomValue>,
 }
 
 /// Replaces the custom requests in `text` with placeholders. Returns the new text and the requests
@@ -57,7 +60,7 @@ pub(super) fn extract(text: &str, named: &NamedValue<'_>) -> (String, Table<usiz
             rest.replace_range(ask.span.start..ask.span.end, &padded);
             requests.insert(
                 index,
-                CustomRequest { text: source, offset: ask.span.start, parsed: None },
+                CustomRequest { text: source, offset: ask.span.start, kind: None, value: None },
             );
         }
     }
@@ -67,7 +70,7 @@ pub(super) fn extract(text: &str, named: &NamedValue<'_>) -> (String, Table<usiz
 impl CustomRequest {
     /// Creates a request from text that is not part of a file.
     pub(super) fn from_text(text: &str) -> Self {
-        Self { text: text.to_owned(), offset: 0, parsed: None }
+        Self { text: text.to_owned(), offset: 0, kind: None, value: None }
     }
 
     /// Parses the request against the protocol's custom types.
@@ -79,6 +82,9 @@ impl CustomRequest {
             SyntaxTree::parse(&self.text).map_err(|error| Box::new(self.relocate(error)))?;
         let name = root.name(&self.text).unwrap_or_default();
         let Some(info) = types.iter().find(|info| info.name == name) else {
+            if let Some(kind) = OrderRequest::kind_named(name) {
+                return self.resolve_order(kind, &root);
+            }
             let span = root.name.unwrap_or(root.span);
             let error = Diagnostic::error(
                 Code::UnknownVariant,
@@ -100,8 +106,23 @@ impl CustomRequest {
                 },
             )?;
         let operation = custom.operation();
-        self.parsed = Some((*info, custom));
+        self.kind = Some(RequestKind::Word(info));
+        self.value = Some(custom);
         Ok(operation)
+    }
+
+    fn resolve_order(
+        &mut self,
+        kind: RequestKind,
+        root: &SyntaxNode,
+    ) -> Result<Operation, Box<Diagnostic>> {
+        let order = OrderRequest::parse(kind, &self.text, root).map_err(|example| {
+            let message = format!("`{}` has a missing, unknown or invalid field", kind.name());
+            let error = Diagnostic::error(Code::WrongType, root.span, message).label("here");
+            Box::new(self.relocate(error.help(format!("for example, write `{example}`"))))
+        })?;
+        self.kind = Some(kind);
+        Ok(order.into())
     }
 
     /// Shifts a diagnostic's span from the request's text to the scenario's.
@@ -111,13 +132,13 @@ impl CustomRequest {
         error
     }
 
-    pub(super) fn kind(&self) -> Option<RequestKind> {
-        self.parsed.as_ref().map(|(info, _)| RequestKind::Word(info))
+    pub(super) const fn kind(&self) -> Option<RequestKind> {
+        self.kind
     }
 
     /// Returns the operation and field names, if this is a resolved `Call`.
     pub(super) fn call(&self) -> Option<CallSignature> {
-        let Call { to, fields } = self.parsed.as_ref()?.1.decode()?;
+        let Call { to, fields } = self.value.as_ref()?.decode()?;
         let span = Span { start: self.offset, end: self.offset + self.text.len() };
         let values = fields.iter().collect();
         Some(CallSignature {
@@ -129,6 +150,6 @@ impl CustomRequest {
     }
 
     pub(super) fn value(&self) -> Option<CustomValue> {
-        self.parsed.as_ref().map(|(_, custom)| custom.clone())
+        self.value.clone()
     }
 }
