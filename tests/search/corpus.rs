@@ -21,6 +21,7 @@ mod mutants;
 
 use crate::{
     amount::{allowance, amount, rng_seed},
+    diagrams,
     laws::{self, Failure, Program, guards, near},
     parallel::map_in_parallel,
     planted_systems, shrink_design, stories,
@@ -81,7 +82,7 @@ fn check(entry: &Entry, failure: &Failure<'_>) -> Outcome {
     let original = plan(&entry.text);
     let run = CapturedRun::of(&original, Seed(failure.seed), &shrink_design::catch).run;
     let mut breaches = stories::invented_steps(&run);
-    breaches.extend(stories::misplaced_marks(&run, &original));
+    breaches.extend(diagrams::misplaced_marks(&run, &original));
 
     // The law of guards reports a failure that cannot be shrunk.
     if let Some(text) = failure.shrunk_text() {

@@ -9,6 +9,7 @@ mod ablate;
 mod amount;
 mod boundary;
 mod corpus;
+mod diagrams;
 mod explore;
 mod explorer;
 #[path = "../common/faulty.rs"]

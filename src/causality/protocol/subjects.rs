@@ -110,7 +110,7 @@ pub(super) fn of_call(call: &HistoryEntry) -> Vec<Subject> {
 }
 
 /// Returns the subjects of a message, a record or a timer, without its keys.
-pub(in crate::causality) fn of_payload(fields: &PayloadFields) -> Vec<Subject> {
+pub(crate) fn of_payload(fields: &PayloadFields) -> Vec<Subject> {
     let mut subjects = Vec::new();
     let mut request_field = None;
     let mut key = None;

@@ -10,6 +10,7 @@
 use super::faults::Fault;
 use crate::{
     checkers::{Finding, Witness},
+    engine::events::facts::Fact,
     report::{
         picture::{Colour, Picture},
         prelude::*,
@@ -52,6 +53,15 @@ impl Violation<'_> {
         EVENTUAL.contains(&self.property)
     }
 
+    /// Returns whether it is about a saga that has ended, but with the wrong steps in effect.
+    fn cites_end_of_saga(&self, run: &Run) -> bool {
+        let mut cited = self.finding.cited.iter().filter_map(|cited| cited.signal);
+        self.property == "saga.termination"
+            && cited.any(|signal| {
+                matches!(run.signals[signal].what, SignalKind::Stated(_, Fact::SagaEnded(..)))
+            })
+    }
+
     /// Returns when the violation is established, and the label of that instant. If an effect is
     /// late or missing, the witness cites its cause, which is harmless in itself.
     pub(super) fn marker(&self, run: &Run) -> Option<(Time, String)> {
@@ -59,6 +69,9 @@ impl Violation<'_> {
         let is_lag = matches!(self.property, "copy_lag" | "no_blocking");
         let (at, reason) = match self.finding.deadline.filter(|_| is_lag) {
             Some(it) => (it.due_at, format!(" (the limit of {} is exceeded)", it.limit)),
+            None if self.cites_end_of_saga(run) => {
+                (self.at()?, " (a saga has ended, but its steps contradict its outcome)".to_owned())
+            }
             None if self.is_eventual() => {
                 let is_loss =
                     !self.property.ends_with("termination") && self.property != "progress";

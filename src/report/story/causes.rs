@@ -15,7 +15,8 @@ use super::{
 use crate::{
     causality::{
         faults::node_at,
-        trace::{index_of, requests_at, send_of},
+        protocol::subjects::of_payload,
+        trace::{index_of, send_of},
     },
     engine::network::Endpoint,
     report::prelude::*,
@@ -73,8 +74,8 @@ impl ProtocolSlice<'_> {
         self.cause_of(index).filter(|input| mark.shape.lanes().first() == Some(&input.who))
     }
 
-    /// Returns the input of an entry's turn. A broker may send an event in answer to a poll, so the
-    /// cause of such an answer is the last message that named its request.
+    /// Returns the input of an entry's turn. A broker may send an event in answer to a poll, or to the
+    /// acknowledgement of another event. The cause is then the last message that named its subject.
     fn cause_of(&self, index: usize) -> Option<&TraceEntry> {
         let graph = self.graph;
         let entries = &graph.run.entries;
@@ -82,18 +83,21 @@ impl ProtocolSlice<'_> {
         let input = graph.turns.input(entry.event)?;
         let is_answer = entry.kind == TraceKind::Send
             && (input.kind, input.peer) == (TraceKind::Deliver, entry.peer);
-        if !is_answer || !graph.turns.subjects(input.event).is_empty() {
+        if !is_answer || graph.concerns(graph.turns.subjects(input.event)) {
             return Some(input);
         }
 
-        let own = requests_at(graph.run, index);
+        let named = |entry: &TraceEntry| {
+            graph.run.details().fields(entry.event).map(of_payload).unwrap_or_default()
+        };
+        let mut own = named(entry);
+        own.retain(|subject| graph.subjects.contains(subject));
         let arrival = (index.saturating_sub(SEARCH_MAX)..index).rfind(|earlier| {
             let receipt = &entries[*earlier];
             (receipt.kind, receipt.who) == (TraceKind::Deliver, entry.who)
-                && graph.is_on_subject(receipt.event)
-                && requests_at(graph.run, *earlier).iter().any(|request| own.contains(request))
-        })?;
-        Some(&entries[arrival])
+                && named(receipt).iter().any(|subject| own.contains(subject))
+        });
+        Some(arrival.map_or(input, |arrival| &entries[arrival]))
     }
 
     /// Returns whether a message is a response, and would be drawn without its request.

@@ -186,7 +186,8 @@ fn request_behind<'a>(graph: &ProtocolGraph<'a>, reply: &Mark) -> Option<&'a Tra
     let input = graph.turns.input(entry.cause)?;
     let is_request = (input.kind, input.who, input.peer) == (TraceKind::Deliver, from, to);
     let is_between_nodes = from != to && node_at(graph.run, to).is_some();
-    // A poll asks for whatever comes next, and tells nothing about the request.
-    let is_poll = graph.turns.subjects(input.event).is_empty() && !graph.run.catalog.is_users;
+    // A poll asks for whatever comes next, and so does the acknowledgement of another event.
+    let [asked, answered] = [input, entry].map(|it| graph.turns.subjects(it.event));
+    let is_poll = !asked.iter().any(|it| answered.contains(it)) && !graph.run.catalog.is_users;
     (is_request && is_between_nodes && !is_poll).then_some(input)
 }

@@ -11,6 +11,7 @@
 //! row has its own height, so labels never overlap, and time is not to scale.
 
 mod draw;
+mod duplicates;
 mod flights;
 mod partitions;
 
@@ -46,23 +47,27 @@ pub(in crate::report) struct Sequence<'a> {
 
 /// Marks with one label.
 struct Row<'a> {
-    marks: Vec<&'a Mark>,
+    marks: Vec<Mark>,
     /// An input has the time of the row below it.
     at: Time,
     /// Only a step's own row has one, and not those of its input and its ending.
     badge: Option<Badge>,
+    /// Whether it is its step's response or restart.
+    is_ending: bool,
     step: &'a Step,
     colour: Colour,
 }
 
 impl<'a> Row<'a> {
-    fn of(mark: &'a Mark, step: &'a Step, colour: Colour) -> Self {
-        Self { marks: vec![mark], at: mark.at.max(step.at), badge: None, step, colour }
+    fn of(mark: &Mark, step: &'a Step, colour: Colour) -> Self {
+        let is_ending = step.ending.as_ref() == Some(mark);
+        let at = mark.at.max(step.at);
+        Self { marks: vec![mark.clone()], at, badge: None, is_ending, step, colour }
     }
 
     /// Returns whether this is the row of a note or a response, or says the same and more.
     fn tells(&self, ending: &Mark) -> bool {
-        let own = self.marks[0];
+        let own = &self.marks[0];
         (own.at, own.shape) == (ending.at, ending.shape) && own.label.starts_with(&ending.label)
     }
 
@@ -93,7 +98,7 @@ impl Story {
 impl<'a> Sequence<'a> {
     /// Returns `None` if no step of the story has a node.
     pub(in crate::report) fn of(run: &'a Run, story: &'a Story) -> Option<Self> {
-        let rows = rows(story);
+        let rows = rows(run, story);
         // A fault that precedes the work must not move its node in front of the others.
         let (faults, work): (Vec<_>, Vec<_>) =
             rows.iter().partition(|it| it.step.is_lasting_fault());
@@ -149,7 +154,7 @@ impl<'a> Sequence<'a> {
     }
 }
 
-fn rows(story: &Story) -> Vec<Row<'_>> {
+fn rows<'a>(run: &Run, story: &'a Story) -> Vec<Row<'a>> {
     let mut drawn: Vec<&Mark> = story.steps.iter().flat_map(|step| &step.marks).collect();
     let mut rows = Vec::<Row<'_>>::new();
     // The rows that come after their step, such as a response or a restart.
@@ -159,7 +164,7 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
         rows.extend(pending.extract_if(.., |it| it.at <= step.at || it.ends_outage_during(step)));
 
         let colour = story.colour_of(step);
-        let mut marks: Vec<&Mark> = step.marks.iter().collect();
+        let mut marks = step.marks.clone();
         for input in &step.inputs {
             if !drawn.iter().any(|mark| (mark.at, mark.shape) == (input.at, input.shape)) {
                 drawn.push(input);
@@ -170,9 +175,9 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
             }
             // Several nodes share the step, and this one got its message after the first had acted.
             if step.at < input.at {
-                let receiver = &input.shape.lanes()[1..];
-                let own = marks.extract_if(1.., |it| it.shape.lanes() == receiver);
-                pending.extend(own.map(|mark| Row::of(mark, step, colour)));
+                let receiver = input.shape.lanes()[1];
+                let own = marks.extract_if(1.., |it| it.shape.lanes().first() == Some(&receiver));
+                pending.extend(own.map(|mark| Row::of(&mark, step, colour)));
             }
         }
 
@@ -183,6 +188,7 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
     }
     rows.extend(pending);
     insert_causes(&mut rows, story);
+    duplicates::remove(run, &mut rows);
 
     // Equal messages of one step share a row, and so do its equal later parts.
     rows.dedup_by(|row, above| {
@@ -197,7 +203,8 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
 
     // A step that begins with "restarted" needs no row above it that says only that.
     rows.dedup_by(|row, above| {
-        let is_repeated = above.badge.is_none() && row.badge.is_some() && row.tells(above.marks[0]);
+        let is_repeated =
+            above.badge.is_none() && row.badge.is_some() && row.tells(&above.marks[0]);
         if is_repeated {
             std::mem::swap(row, above);
         }
@@ -224,7 +231,7 @@ fn insert_causes<'a>(rows: &mut Vec<Row<'a>>, story: &'a Story) {
 
 /// Adds a message above the step that it led to, above all else that its receiver did after its
 /// arrival, and above what happened to its sender after it had left, such as a crash.
-fn insert_input<'a>(rows: &mut Vec<Row<'a>>, input: &'a Mark, step: &'a Step) {
+fn insert_input<'a>(rows: &mut Vec<Row<'a>>, input: &Mark, step: &'a Step) {
     let [sender, receiver] = [0, 1].map(|end| input.shape.lanes()[end]);
     let mut index = rows.len();
     for (position, row) in rows.iter().enumerate().rev() {

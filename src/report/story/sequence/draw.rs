@@ -135,8 +135,11 @@ impl Sequence<'_> {
     /// Draws a bar on the lifeline of a node while it is down, and of a client while it waits.
     fn draw_bars(&self, behind: &mut SvgWriter, canvas: &Canvas<'_>, bottoms: &[f64]) {
         for (index, row) in self.rows.iter().enumerate().filter(|(_, row)| row.badge.is_some()) {
-            let is_ending =
-                |it: &usize| row.step.ending.iter().any(|mark| self.rows[*it].tells(mark));
+            let is_ending = |index: &usize| {
+                let later = &self.rows[*index];
+                later.is_ending && std::ptr::eq(later.step, row.step)
+                    || row.step.ending.iter().any(|mark| later.tells(mark))
+            };
             let ending = (index + 1..self.rows.len()).find(is_ending);
             let is_call = |from| ending.is_some() && node_at(self.run, from).is_none();
             let (lane, class) = match row.marks[0].shape {
@@ -250,7 +253,7 @@ impl Canvas<'_> {
     fn row(&mut self, index: usize, row: &Row<'_>, has_time: bool) {
         self.y += GAP;
         let top = self.y;
-        let first = row.marks[0];
+        let first = &row.marks[0];
         self.svg.event_group(&row.colour.on("row"), "", row.step.event);
         match first.shape {
             Shape::Arrow { .. } => self.arrows(index, row),
@@ -265,7 +268,7 @@ impl Canvas<'_> {
         if let Some(badge) = row.badge {
             badge.draw(&mut self.svg, point(MARGIN + BADGE_RADIUS, middle), row.colour);
         }
-        let is_timed = row.badge.is_some() || row.step.ending.as_ref() == Some(first);
+        let is_timed = row.badge.is_some() || row.is_ending;
         if has_time && is_timed {
             let time = row.at.as_seconds_text(3).to_string();
             self.svg.text("footnote before", point(self.left - GAP, middle + 4.0), &time);
