@@ -38,6 +38,7 @@
 //! Based on Kafka (Kreps, Narkhede & Rao, 2011), KIP-98 (idempotent producers) and KIP-932
 //! (delivery counts).
 
+mod captions;
 mod consumer;
 mod durable_state;
 mod groups;
@@ -48,6 +49,7 @@ mod shared_log;
 
 mod reorder_buffer;
 
+pub(crate) use captions::{change_caption, list_caption};
 pub use consumer::{Consumer, Delivery};
 pub use durable_state::{DeadLetterOrigin, DurableState, Entry};
 pub(crate) use notation::Notation;

@@ -80,6 +80,34 @@ impl<K: Ord + Clone, V> DedupCache<K, V> {
         self.values.is_empty()
     }
 
+    /// Returns the keys that inserting `key` would evict, the oldest first.
+    fn evicted_by<'a>(&'a self, key: &'a K, now: Option<Time>) -> impl Iterator<Item = &'a K> {
+        let new = (!self.values.contains_key(key)).then_some(key);
+        let surplus = match self.window {
+            DedupWindow::Last(max) => (self.len() + new.iter().len()).saturating_sub(max as usize),
+            DedupWindow::Forever | DedupWindow::For(_) => 0,
+        };
+        let oldest_first = self.order.iter().chain(new).enumerate();
+        let evicted = oldest_first.take_while(move |(index, key)| {
+            *index < surplus || self.is_expired(self.values.get(key).and_then(|(_, at)| *at), now)
+        });
+        evicted.map(|(_, key)| key)
+    }
+
+    /// Tells stories which entries inserting `key` will evict. The insert itself happens in `apply`,
+    /// which has no context.
+    pub(crate) fn note_evictions<P: Protocol>(
+        &self,
+        key: &K,
+        now: Option<Time>,
+        describe: fn(K) -> Work,
+        ctx: &mut Ctx<'_, P>,
+    ) {
+        if ctx.is_noting() {
+            self.evicted_by(key, now).for_each(|evicted| ctx.note(|| describe(evicted.clone())));
+        }
+    }
+
     fn evict(&mut self, now: Option<Time>) {
         while let Some(key) = self.order.front() {
             let exceeds_count =

@@ -13,6 +13,6 @@ pub(super) use crate::{
     },
     engine::{
         api::{context::Ctx, protocol::Protocol},
-        observe::work::Work,
+        observe::work::{Expired, Work},
     },
 };

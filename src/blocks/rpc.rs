@@ -128,6 +128,19 @@ pub enum Timer {
     HalfOpen(NodeId),
 }
 
+impl Timer {
+    /// Returns the text of the timer of a call in a story, which needs no id.
+    pub(crate) fn caption(self) -> Option<String> {
+        let name = match self {
+            Self::Timeout(_) => "Timeout",
+            Self::Retry(_) => "Retry",
+            Self::Hedge(_) => "Hedge",
+            Self::Window(_) | Self::HalfOpen(_) => return None,
+        };
+        Some(name.to_owned())
+    }
+}
+
 /// The conversions that a protocol needs to embed a caller or a server.
 pub trait Peer<Q, A>: Protocol<Message: From<Message<Q, A>>, Timer: From<Timer>> {}
 

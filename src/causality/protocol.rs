@@ -13,6 +13,7 @@
 //! handlers: those of the slice, else those of the causal `past`, and for the run's end those that `states`
 //! finds.
 
+mod absences;
 mod dependencies;
 mod interruptions;
 mod losses;

@@ -66,6 +66,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod connector;
 mod guarantees;
 
@@ -518,7 +519,10 @@ impl Protocol for Cdc {
     }
 
     fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare_in(crate::vocabulary::sentences::CHANGES, events::CDC)
+        Declarations {
+            caption: Some(captions::caption),
+            ..crate::vocabulary::declare_in(crate::vocabulary::sentences::CHANGES, events::CDC)
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

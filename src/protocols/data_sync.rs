@@ -52,6 +52,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod formatting;
 mod guarantees;
 
@@ -345,7 +346,13 @@ impl Protocol for DataSync {
     }
 
     fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare_in(crate::vocabulary::sentences::CHANGES, events::DATA_SYNC)
+        Declarations {
+            caption: Some(captions::caption),
+            ..crate::vocabulary::declare_in(
+                crate::vocabulary::sentences::CHANGES,
+                events::DATA_SYNC,
+            )
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

@@ -66,6 +66,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod guarantees;
 
 mod frontend;
@@ -400,7 +401,7 @@ impl Protocol for IdempotencyKey {
             (Self::Front(frontend), Timer::AskAgain(op)) => frontend.call_next_server(op, ctx),
             (Self::Front(frontend), Timer::GiveUp(op)) => frontend.give_up(op, ctx),
             (Self::Server(server), Timer::Call(timer)) => server.on_call_timer(timer, ctx),
-            (Self::Store(store), Timer::Lapse(key)) => store.expire_lease(key),
+            (Self::Store(store), Timer::Lapse(key)) => store.expire_lease(key, ctx),
             (Self::Store(store), Timer::Sweep) => store.sweep(ctx),
             (
                 Self::Front(_) | Self::Server(_) | Self::Store(_) | Self::Provider(_),
@@ -449,10 +450,13 @@ impl Protocol for IdempotencyKey {
     }
 
     fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare_in(
-            crate::vocabulary::sentences::PAYMENTS,
-            events::IDEMPOTENCY_KEY,
-        )
+        Declarations {
+            caption: Some(captions::caption),
+            ..crate::vocabulary::declare_in(
+                crate::vocabulary::sentences::PAYMENTS,
+                events::IDEMPOTENCY_KEY,
+            )
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

@@ -287,7 +287,7 @@ impl Protocol for Locking {
         match timer {
             Timer::Next(op) => self.advance_transfer(op, ctx),
             Timer::AskHolders => self.probe_lock_holders(ctx),
-            Timer::LeaseOver => self.lease_holder = None,
+            Timer::LeaseOver => self.expire_lease(ctx),
         }
     }
 

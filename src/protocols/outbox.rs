@@ -69,6 +69,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod captions;
 mod guarantees;
 
 mod relay_queries;
@@ -445,6 +446,7 @@ impl Protocol for Outbox {
     fn declarations(config: &Config) -> Declarations {
         Declarations {
             heartbeat: config.heartbeat(),
+            caption: Some(captions::caption),
             steps: Vec::from_iter(config.takeover_after.map(|_| takeover::BACK_OFF)),
             ..crate::vocabulary::declare_in(crate::vocabulary::sentences::OUTBOX, events::OUTBOX)
         }
@@ -754,6 +756,7 @@ impl IdempotentConsumer {
         if is_duplicate && ctx.step(Step::Deduplicate) {
             return;
         }
+        self.processed.note_evictions(&event.order, now, eviction, ctx);
         let seen = DedupeRow { order: event.order, at: now };
         if ctx.step(Step::RememberWithEffect) {
             let record = Record::Took { event, seen: Some(seen) };
@@ -783,6 +786,11 @@ impl IdempotentConsumer {
     fn mark_processed(&mut self, DedupeRow { order, at }: DedupeRow) {
         self.processed.insert(order, (), at);
     }
+}
+
+fn eviction(event: u64) -> Work {
+    let text = format!("forgot event {event}, which had left its deduplication window");
+    Work::expiry(Expired::Event(event), text)
 }
 
 #[cfg(test)]

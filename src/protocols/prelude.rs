@@ -26,5 +26,6 @@ pub(super) use crate::{
             operations::{Answer, Operation},
             request_kinds::RequestKind,
         },
+        observe::work::{Expired, Work},
     },
 };

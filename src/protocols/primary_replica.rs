@@ -375,7 +375,7 @@ impl Protocol for PrimaryReplica {
             Timer::Suspect => self.on_election_timeout(ctx),
             Timer::Silence => self.suspects_primary = true,
             Timer::Promote => self.promote(ctx),
-            Timer::Expire(number) => self.expired_through = number,
+            Timer::Expire(number) => self.expire_leases(number, ctx),
         }
     }
 

@@ -40,7 +40,6 @@
 
 use crate::{
     base::{debug_text::debug_text, ids::ClientId, settings::Described as _, table::DenseMap},
-    engine::observe::work::Work,
     engine::{
         api::{
             card::{Card, CardContext},

@@ -33,7 +33,6 @@
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _},
-    engine::observe::work::Work,
     engine::{
         api::{
             card::{Card, CardContext},

@@ -41,7 +41,6 @@ use crate::{
             protocol::{CircuitState, Protocol},
         },
         events::custom::{CustomType as _, CustomTypeInfo},
-        observe::work::Work,
     },
     protocols::prelude::*,
     steps,

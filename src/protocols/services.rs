@@ -47,6 +47,7 @@ use service::Service;
 
 pub use settings::Config;
 
+mod captions;
 mod guarantees;
 pub mod settings;
 
@@ -325,7 +326,10 @@ impl Protocol for Services {
     }
 
     fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare_in(crate::vocabulary::sentences::SHOP, events::SERVICES)
+        Declarations {
+            caption: Some(captions::caption),
+            ..crate::vocabulary::declare_in(crate::vocabulary::sentences::SHOP, events::SERVICES)
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

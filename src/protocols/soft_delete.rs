@@ -544,6 +544,12 @@ impl SoftDelete {
         };
         let expired = self.rows.iter().filter(|(_, row)| is_expired(row));
         let expired: List<u32> = expired.map(|(key, _)| *key).collect();
+        for &key in &expired {
+            ctx.note(|| {
+                let text = format!("purged {}, whose retention had expired", key_text(key));
+                Work::expiry(Expired::Key(key), text)
+            });
+        }
         if !expired.is_empty() {
             self.apply(ctx.write(Record::Purged(expired.clone())));
             ctx.broadcast(replicas(ctx), &Message::Purge(expired));

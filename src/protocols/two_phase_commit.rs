@@ -36,7 +36,6 @@
 
 use crate::{
     base::{ids::TxnId, settings::Described as _, table::DenseMap, text::plural::plural},
-    engine::observe::work::Work,
     engine::{
         api::{
             card::{Card, CardContext},
@@ -641,6 +640,7 @@ impl TwoPhaseCommit {
     }
 
     fn forget(&mut self, txn: TxnId, ctx: &mut Ctx<'_>) {
+        ctx.note(|| Work::expiry(Expired::Request(txn.into()), format!("forgot {txn}")));
         self.missing_acks.remove(&txn);
         ctx.cancel_timer(Timer::Resend(txn));
         self.apply(ctx.write(Record::End(txn)));

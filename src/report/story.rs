@@ -42,6 +42,7 @@ mod system_steps;
 #[cfg(test)]
 mod tests;
 mod traced;
+mod waiting;
 pub(super) mod waterfall;
 
 pub(super) use disk_faults::effects as disk_effects;
@@ -290,6 +291,8 @@ impl Story {
         if wanted == Faults::Nearby {
             offered.extend(scripted::steps(&wording, &offered, draft.last_cause_at));
         }
+        offered.extend(draft.graph.iter().flat_map(events::expiries));
+        offered.extend(waiting::steps(&wording, draft.graph.as_ref(), property, witness, &offered));
 
         let Selected { told, untold } = selection::select(run, offered, draft.room);
         let mut steps = selection::merge(run, &told);

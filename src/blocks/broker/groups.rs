@@ -186,6 +186,7 @@ impl<E: Clone> Broker<E> {
         ctx: &mut Ctx<'_, P>,
     ) {
         if let Some(group) = self.groups.get_mut(&group) {
+            ctx.note(|| Work::remark("ended the expired session of a consumer"));
             group.members.remove(&node);
             group.long_polls.retain(|_, (waiter, _)| *waiter != node);
         }
@@ -228,7 +229,12 @@ impl<E: Clone> Broker<E> {
         let expired = self.durable_state.first(partition);
         let unread = requested.offset.max(self.durable_state.committed(group, partition));
         if unread < expired {
-            ctx.note(|| Work::remark("skipped unread events, which its retention had deleted"));
+            ctx.note(|| {
+                Work::expiry(
+                    Expired::Shared,
+                    "skipped unread events, which its retention had deleted",
+                )
+            });
         }
         let first = unread.max(expired);
         let at = Position { partition, offset: first };

@@ -318,7 +318,7 @@ impl<'a> ProtocolGraph<'a> {
         let mut polls = Vec::new();
         for (index, note) in notes.iter().enumerate() {
             match &note.work {
-                Work::Remark { key: own, text } if *own == Some(Scalar::Int(key.into())) => {
+                Work::Remark { key: own, text, .. } if *own == Some(Scalar::Int(key.into())) => {
                     remarks.push((text, index));
                 }
                 Work::Polled { keys, .. } if change.at <= note.at => polls.push((keys, index)),

@@ -4,6 +4,8 @@
 //!   witness ─SameSubject─▶ calls, facts, decisions     ─WaitsFor─▶ the last messages
 //!           ─SharedState─▶ elections, and decisions that name no subject
 //! ```
+//!
+//! It also finds the expiries of those subjects' state, which every story must have.
 
 use super::{
     ProtocolGraph,
@@ -13,7 +15,10 @@ use crate::{
     base::fields::Scalar,
     causality::{faults::node_at, prelude::*},
     checkers::rules::Events as _,
-    engine::{events::facts::Fact, observe::work::Work},
+    engine::{
+        events::facts::Fact,
+        observe::work::{Expired, Work, WorkNote},
+    },
 };
 use std::collections::BTreeMap;
 
@@ -97,14 +102,55 @@ impl ProtocolGraph<'_> {
         uncited.take(ELECTIONS_MAX).map(|fact| EdgeKind::SharedState.to(fact)).collect()
     }
 
+    /// Returns the indexes of the notes of the expiries that concern the witness. Of equal ones, it
+    /// returns each node's last.
+    pub(crate) fn expiries(&self) -> Vec<usize> {
+        let first_cited_at = self.witness.citations.iter().map(|citation| citation.at).min();
+        let mut known = Set::new();
+        let mut indexes = Vec::new();
+        for (index, note) in self.run.record().work.iter().enumerate().rev() {
+            let Work::Remark { text, expired: Some(expired), .. } = &note.work else { continue };
+            let subject = subject_of(*expired);
+            if self.horizon < note.at || subject.is_some_and(|it| !self.subjects.contains(&it)) {
+                continue;
+            }
+            let is_relevant = match subject {
+                None | Some(Subject::Key(_)) => first_cited_at.is_some_and(|at| at <= note.at),
+                Some(subject) => self.returns_after(subject, note),
+            };
+            if is_relevant && known.insert((note.node, text)) {
+                indexes.push(index);
+            }
+        }
+        indexes
+    }
+
+    /// Returns whether the work on a subject went on after its state had expired. Otherwise the expiry
+    /// was only a cleanup.
+    fn returns_after(&self, subject: Subject, expiry: &WorkNote) -> bool {
+        // A retry has the key or the event of the first request, but a number of its own.
+        let is_own = |subjects: &[Subject]| !subject.is_request() || subjects.contains(&subject);
+        let has_progress = self
+            .own_statements()
+            .any(|it| expiry.event < self.run.signals[it.signal].event && is_own(&it.subjects));
+        has_progress
+            || self.own_entries().any(|entry| {
+                (entry.kind == TraceKind::Deliver && node_at(self.run, entry.who).is_some())
+                    && expiry.event < entry.event
+                    && is_own(self.turns.subjects(entry.event))
+            })
+    }
+
     /// Returns the decisions about the subjects, and all repetitions of the last ones without a key.
     fn remarks(&self) -> Vec<Edge> {
         let mut general = Set::new();
         let mut edges = Vec::new();
         for (index, note) in self.run.record().work.iter().enumerate().rev() {
-            let Work::Remark { text, key } = &note.work else { continue };
+            let Work::Remark { text, key, expired } = &note.work else { continue };
             let remark = (note.node, text);
-            if self.horizon < note.at {
+            // Only for a witness without a subject may the expiry of any state matter.
+            let is_routine = expired.and_then(subject_of).is_some() && !self.subjects.is_empty();
+            if self.horizon < note.at || is_routine {
                 continue;
             }
             let has_own_key = key.and_then(Scalar::as_int).is_none_or(|key| {
@@ -194,5 +240,15 @@ impl ProtocolGraph<'_> {
         let copies = later.filter(|it| it.is_progress && it.fact == change.fact);
         let first = copies.filter(|it| it.at <= self.horizon && nodes.insert(it.node));
         first.map(|copy| EdgeKind::SameSubject.to(Vertex::Fact(copy.signal))).collect()
+    }
+}
+
+fn subject_of(expired: Expired) -> Option<Subject> {
+    match expired {
+        Expired::Request(op) => Some(Subject::Request(op.0.into())),
+        Expired::Event(event) => Some(Subject::Item(event.cast_signed())),
+        Expired::IdempotencyKey(key) => Some(Subject::IdempotencyKey(key.cast_signed())),
+        Expired::Key(key) => Some(Subject::Key(key.into())),
+        Expired::Shared => None,
     }
 }

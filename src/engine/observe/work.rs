@@ -159,7 +159,11 @@ pub(crate) enum Work {
     Remark {
         text: String,
         key: Option<Scalar>,
+        /// Set if the node has dropped or ignored state because of its age or a size limit.
+        expired: Option<Expired>,
     },
+    /// A step of a saga has ended with an event that its node must publish.
+    Announced(Box<Announcement>),
     /// A recovery has loaded the checkpoint at this position of a write-ahead log, and has replayed
     /// the records after it, up to `last`.
     Replayed {
@@ -177,12 +181,41 @@ pub(crate) enum Work {
 
 impl Work {
     pub(crate) fn remark(text: impl Into<String>) -> Self {
-        Self::Remark { text: text.into(), key: None }
+        Self::Remark { text: text.into(), key: None, expired: None }
     }
 
     pub(crate) fn remark_on(key: u32, text: String) -> Self {
-        Self::Remark { text, key: Some(Scalar::Int(key.into())) }
+        Self::Remark { text, key: Some(Scalar::Int(key.into())), expired: None }
     }
+
+    pub(crate) fn expiry(expired: Expired, text: impl Into<String>) -> Self {
+        Self::Remark { text: text.into(), key: None, expired: Some(expired) }
+    }
+}
+
+/// The owner of the state that an expiry, an eviction or a garbage collection has removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expired {
+    /// A request, or the transaction that has its number.
+    Request(OpId),
+    Event(u64),
+    IdempotencyKey(u64),
+    /// A key or a row of a store.
+    Key(u32),
+    /// State of no single subject, whose loss changes what the node does next.
+    Shared,
+}
+
+/// An event of a saga, and the nodes that should react to it.
+#[derive(Clone, Debug)]
+pub(crate) struct Announcement {
+    pub(crate) saga: u64,
+    pub(crate) name: String,
+    /// The caption of the message that publishes it.
+    pub(crate) caption: String,
+    pub(crate) subscribers: Vec<NodeId>,
+    /// The nodes whose steps depend on it, but that do not subscribe to it.
+    pub(crate) unsubscribed: Vec<NodeId>,
 }
 
 /// What a database has chosen where its product is free.

@@ -5,7 +5,7 @@
 //! ```
 
 use super::*;
-use crate::{base::debug_text::unpacked, blocks::broker::Notation, engine::observe::work::Work};
+use crate::{base::debug_text::unpacked, blocks::broker::Notation};
 
 /// The connector handles one batch at a time: read, publish, store the offset, request the next.
 impl Connector {
@@ -159,13 +159,20 @@ impl Connector {
         }
         match (self.checkpoint, ctx.config().if_gone) {
             (ConnectorProgress::Tails { offset, .. }, OnTruncatedLog::Stop) if after == offset => {
-                ctx.note(|| Work::remark("stopped, because the log no longer had its next change"));
+                ctx.note(|| {
+                    Work::expiry(
+                        Expired::Shared,
+                        "stopped, because the log no longer had its next change",
+                    )
+                });
                 self.log_truncated_at = Some(kept_after);
             }
             (ConnectorProgress::Tails { offset, .. }, OnTruncatedLog::SkipAhead)
                 if after == offset =>
             {
-                ctx.note(|| Work::remark("skipped the changes that the log no longer had"));
+                ctx.note(|| {
+                    Work::expiry(Expired::Shared, "skipped the changes that the log no longer had")
+                });
                 self.publish(ConnectorProgress::Tails { offset: kept_after, schema }, ctx);
             }
             _ => {}

@@ -270,6 +270,7 @@ impl Cqrs {
         let capacity =
             if self.view.kind == ViewKind::KeyValue { ctx.config().cache_max } else { u32::MAX };
         while let Some(row) = self.view.rows.eviction_candidate(capacity) {
+            ctx.note(|| Work::expiry(Expired::Key(row), format!("evicted account {row}")));
             self.apply(ctx.write(Record::Loaded(row, None)));
         }
     }

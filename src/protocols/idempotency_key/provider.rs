@@ -42,8 +42,8 @@ debug_text!(ProviderRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Booked")]
 pub struct ProviderRecord {
-    order: ProviderRequest,
-    outcome: Outcome,
+    pub(super) order: ProviderRequest,
+    pub(super) outcome: Outcome,
     /// The time of the charge request. Set only if keys expire by time.
     at: Option<Time>,
 }
@@ -62,6 +62,11 @@ pub struct Provider {
     /// The deduplication window, or `None` if keys are ignored.
     window: Option<DedupWindow>,
     outcomes: DedupCache<u64, (i64, Outcome)>,
+}
+
+fn eviction(key: u64) -> Work {
+    let text = format!("forgot key {key}, which had left its deduplication window");
+    Work::expiry(Expired::IdempotencyKey(key), text)
 }
 
 impl Provider {
@@ -96,6 +101,9 @@ impl Provider {
         let declined = ctx.chance("decline", Topic(order.charge.key), ctx.config().decline);
         let outcome =
             if declined { Outcome::Declined } else { Outcome::Charged(self.last_receipt + 1) };
+        if let Some(key) = order.key {
+            self.outcomes.note_evictions(&key, at, eviction, ctx);
+        }
         let record = Record::Booked(ProviderRecord { order, outcome, at });
         self.apply(ctx.force(Step::ForceBooking, record));
         outcome

@@ -110,7 +110,8 @@ impl Store {
     }
 
     /// Marks the reservation of `key` as expired.
-    pub(super) fn expire_lease(&mut self, key: u64) {
+    pub(super) fn expire_lease(&mut self, key: u64, ctx: &mut Ctx<'_>) {
+        note_expiry(key, "ended the expired reservation of key", ctx);
         self.expired_leases.insert(key);
     }
 
@@ -145,6 +146,7 @@ impl Store {
         if !expired.is_empty() {
             let mut txn = self.database.begin();
             for key in expired {
+                note_expiry(key.0, "deleted the expired key", ctx);
                 txn.delete(Keys, key).expect("a row that was just scanned exists");
             }
             let record = txn.commit();
@@ -152,6 +154,10 @@ impl Store {
         }
         schedule_sweep(ctx);
     }
+}
+
+fn note_expiry(key: u64, predicate: &str, ctx: &mut Ctx<'_>) {
+    ctx.note(|| Work::expiry(Expired::IdempotencyKey(key), format!("{predicate} {key}")));
 }
 
 fn schedule_sweep(ctx: &mut Ctx<'_>) {

@@ -17,7 +17,7 @@ use crate::{
     base::{debug_text::debug_state, ids::TxnId},
     blocks::database::{LockOutcome, Mode},
     engine::api::protocol::Protocol as _,
-    engine::observe::work::{LockWait, Work},
+    engine::observe::work::LockWait,
     protocols::prelude::*,
 };
 use serde::Serialize;
@@ -237,6 +237,14 @@ impl Locking {
             }
         }
         ctx.send(worker, Message::Begun(op, self.token));
+    }
+
+    pub(super) fn expire_lease(&mut self, ctx: &mut Ctx<'_>) {
+        let Some((op, _)) = self.lease_holder.take() else { return };
+        ctx.note(|| {
+            let text = format!("ended the expired lease of {}", TxnId::from(op));
+            Work::expiry(Expired::Request(op), text)
+        });
     }
 
     pub(super) fn end_lease(&mut self, token: u64, ctx: &mut Ctx<'_>) {

@@ -136,11 +136,23 @@ impl Service {
                 let since = *self.gaps.or_insert_with(missing, || now);
                 if now.saturating_since(since) < timeout {
                     first_gap = first_gap.or(Some(missing));
+                } else if ctx.is_noting() {
+                    self.note_expired_gap(missing, ctx);
                 }
             }
             next = id + 1;
         }
         first_gap
+    }
+
+    /// Tells stories if a gap that counts as aborted belongs to an open transaction.
+    fn note_expired_gap(&self, id: u64, ctx: &mut Ctx<'_>) {
+        if let Some(open) = self.open_transactions.values().find(|open| open.outbox_id == id) {
+            let event = open.event.order;
+            let text =
+                format!("stopped waiting for event {event}, whose gap in the ids had expired");
+            ctx.note(|| Work::expiry(Expired::Event(event), text));
+        }
     }
 
     /// Returns the relay's rows that are in the outbox table.

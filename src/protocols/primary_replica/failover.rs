@@ -175,6 +175,20 @@ impl PrimaryReplica {
         LeaseRequestId { start: self.boot_id, number: self.lease_requests }
     }
 
+    /// Ends the leases of the requests up to this number.
+    pub(super) fn expire_leases(&mut self, number: u32, ctx: &mut Ctx<'_>) {
+        if ctx.is_noting() && self.role == Role::Leader {
+            let majority = ctx.config().monitors().len() as usize / 2 + 1;
+            let numbers = self.lease_grants.values().map(|LeaseRequest(id, _)| id.number);
+            let [before, after] = [self.expired_through, number]
+                .map(|expired| numbers.clone().filter(|it| expired < *it).count());
+            if after < majority && majority <= before {
+                ctx.note(|| Work::expiry(Expired::Shared, "lost its lease, which had expired"));
+            }
+        }
+        self.expired_through = number;
+    }
+
     /// Whether this node holds unexpired leases from a majority of monitors. Always true without
     /// monitors.
     pub(super) fn has_lease(&self, ctx: &mut Ctx<'_>) -> bool {

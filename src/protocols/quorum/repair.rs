@@ -11,10 +11,7 @@ use super::{
     versions::{SiblingPolicy, Tag, Versions},
 };
 use crate::{
-    engine::{
-        api::{context::Delay, protocol::Protocol as _},
-        observe::work::Work,
-    },
+    engine::api::{context::Delay, protocol::Protocol as _},
     protocols::prelude::*,
 };
 
@@ -111,7 +108,9 @@ impl Quorum {
         let now = ctx.now();
         let expired = self.data.iter().filter(|(_, versions)| versions.is_deleted(ttl, now));
         for key in expired.map(|(key, _)| *key).collect::<Vec<_>>() {
-            ctx.note(|| Work::remark_on(key, format!("dropped the tombstone of key {key}")));
+            ctx.note(|| {
+                Work::expiry(Expired::Key(key), format!("dropped the tombstone of key {key}"))
+            });
             self.apply(ctx.write(Record::Kept(key, Versions::default())));
         }
     }

@@ -10,7 +10,7 @@
 //! its read index.
 
 use super::{Ctx, Raft, Role, Step, Timer, log::Command, replication::Round, settings::Reads};
-use crate::{engine::observe::work::Work, protocols::prelude::*};
+use crate::protocols::prelude::*;
 use serde::Serialize;
 
 /// The requests that a node has not answered yet.
@@ -109,6 +109,10 @@ impl Raft {
             self.requests.proposed.remove(position);
             if let Some(response) = self.state_machine.response(client, op) {
                 ctx.reply(op, response);
+            } else {
+                ctx.note(|| {
+                    Work::remark("ignored a command that was older than its client's session")
+                });
             }
         }
     }

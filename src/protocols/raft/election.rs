@@ -12,11 +12,7 @@ use super::{
     log::{Command, EntryId, Term},
     replication::FollowerProgress,
 };
-use crate::{
-    engine::{api::context::Delay, observe::work::Work},
-    protocols::prelude::*,
-    vocabulary::raft::Elected,
-};
+use crate::{engine::api::context::Delay, protocols::prelude::*, vocabulary::raft::Elected};
 use serde::{Deserialize, Serialize};
 
 /// The arguments of RequestVote and PreVote. The sender is the candidate.

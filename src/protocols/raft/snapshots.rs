@@ -41,6 +41,7 @@ impl Raft {
         if ctx.config().snapshot_after.is_none_or(|threshold| applied < threshold) {
             return;
         }
+        ctx.note(|| Work::remark("compacted its log into a snapshot"));
         if !ctx.step(Step::SaveIndexWithData) {
             // After a crash before the next write, the node skips entries that its data lacks.
             self.apply(ctx.force(Step::PersistEntries, Record::AppliedIndex(self.last_applied)));

@@ -10,9 +10,7 @@
 
 use super::{Ctx, ForwardedRead, Message, Reply, Step, Timer, settings::QueueDiscipline};
 use crate::{
-    engine::{events::custom::CustomType as _, observe::work::Work},
-    protocols::prelude::*,
-    vocabulary::patterns::Arrived,
+    engine::events::custom::CustomType as _, protocols::prelude::*, vocabulary::patterns::Arrived,
 };
 use serde::Serialize;
 use std::collections::VecDeque;

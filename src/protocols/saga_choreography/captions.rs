@@ -6,16 +6,17 @@
 //!
 //! A story is about the events. The broker's offsets, groups and sequence numbers stay in the trace.
 
-use super::{Event, LocalTxn, Message, Record, StepEvent, local_txn::StepOutcome};
-use crate::blocks::broker;
+use super::{Config, Event, LocalTxn, Message, Record, StepEvent, local_txn::StepOutcome};
+use crate::{
+    base::ids::NodeId,
+    blocks::broker,
+    engine::observe::work::{Announcement, Work},
+};
 use std::any::Any;
-
-/// The number of a batch's events that are named.
-const EVENTS_MAX: usize = 3;
 
 pub(super) fn caption(payload: &dyn Any, steps: &[String]) -> Option<String> {
     if let Some(Message::Broker(message)) = payload.downcast_ref() {
-        return message_caption(message, steps);
+        return message.caption(&|event| event_caption(event, steps));
     }
     match payload.downcast_ref()? {
         Record::Broker(broker::Record::Appended { event, .. }) | Record::Published(event) => {
@@ -26,23 +27,22 @@ pub(super) fn caption(payload: &dyn Any, steps: &[String]) -> Option<String> {
     }
 }
 
-fn message_caption(message: &broker::Message<Event>, steps: &[String]) -> Option<String> {
-    match message {
-        broker::Message::Publish { event, .. } => Some(event_caption(event, steps)),
-        broker::Message::Batch(batch) if !batch.events.is_empty() => {
-            let named = batch.events.iter().take(EVENTS_MAX);
-            let named: Vec<String> = named.map(|event| event_caption(event, steps)).collect();
-            Some(match batch.events.len() - named.len() {
-                0 => named.join(", "),
-                others => format!("{} and {others} more", named.join(", ")),
-            })
-        }
-        broker::Message::Published { .. } => Some("Published".to_owned()),
-        broker::Message::Ack { .. } => Some("Ack".to_owned()),
-        broker::Message::Failed { attempt, .. } => Some(format!("Failed(attempt {attempt})")),
-        broker::Message::Poll { .. } => Some("Poll".to_owned()),
-        _ => None,
-    }
+/// Describes an event that a service is about to log and publish.
+#[cold]
+pub(super) fn announcement(event: &Event, config: &Config) -> Work {
+    let plan = config.plan();
+    let steps: Vec<String> = config.steps.iter().map(|step| step.name.clone()).collect();
+    let (subscribers, mut unsubscribed): (Vec<_>, Vec<_>) = (0..steps.len() as u16)
+        .map(NodeId)
+        .partition(|node| config.topics(&plan, node.0).contains(&event.what.topic()));
+    unsubscribed.retain(|node| plan.subscribers(event.what) >> node.0 & 1 == 1);
+    Work::Announced(Box::new(Announcement {
+        saga: event.saga,
+        name: event_name(event.what, &steps),
+        caption: event_caption(event, &steps),
+        subscribers,
+        unsubscribed,
+    }))
 }
 
 fn event_caption(event: &Event, steps: &[String]) -> String {

@@ -67,6 +67,11 @@ impl Service {
 
     /// Logs the consumed position, the effect and the outgoing event in one record.
     pub(super) fn commit(&mut self, mut txn: LocalTxn, ctx: &mut Ctx<'_>) {
+        let config = ctx.config();
+        if let Some(what) = txn.publishes {
+            let event = Event { saga: txn.saga, order: txn.order, what };
+            ctx.note(|| captions::announcement(&event, config));
+        }
         if let Some(at) = txn.at
             && !ctx.step(Step::MoveWithEffect)
         {

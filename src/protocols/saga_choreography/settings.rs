@@ -223,7 +223,7 @@ impl Plan {
     }
 
     /// Returns a bitset of an event's default subscribers.
-    fn subscribers(&self, step_event: StepEvent) -> u32 {
+    pub(super) fn subscribers(&self, step_event: StepEvent) -> u32 {
         let (StepEvent::Did(step)
         | StepEvent::Failed(step)
         | StepEvent::Undid(step)

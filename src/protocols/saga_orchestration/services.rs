@@ -21,7 +21,6 @@ use super::{
 use crate::{
     blocks::database::{self, Database, Retention, Transaction},
     engine::events::facts::StepKind,
-    engine::observe::work::Work,
     protocols::prelude::*,
     vocabulary::sentences::shop_balance,
 };

@@ -172,8 +172,14 @@ impl Frontend {
         match timer {
             Timer::Call(timer) => self.on_call_timer(timer, ctx),
             Timer::Deadline(page) => self.finish_page(page, ctx),
-            Timer::RowExpires(row) if ctx.step(Step::ExpireRows) => self.cache.invalidate(row),
-            Timer::PageExpires(query) => _ = self.client_cache.remove(&query),
+            Timer::RowExpires(row) if ctx.step(Step::ExpireRows) => {
+                note_expiry(row.number(), "row", ctx);
+                self.cache.invalidate(row);
+            }
+            Timer::PageExpires(query) => {
+                note_expiry(query.first, "page", ctx);
+                self.client_cache.remove(&query);
+            }
             Timer::Refresh(field) => self.replica.refresh(field, ctx),
             Timer::RowExpires(_) | Timer::Retry(_) | Timer::Resume(_) | Timer::Reported => {}
         }
@@ -182,6 +188,12 @@ impl Frontend {
     pub(super) fn pending_count(&self) -> usize {
         self.pages.len() + self.caller.open()
     }
+}
+
+fn note_expiry(key: u32, noun: &str, ctx: &mut Ctx<'_>) {
+    ctx.note(|| {
+        Work::expiry(Expired::Key(key), format!("dropped an expired {noun} from its cache"))
+    });
 }
 
 /// API composition: assembling a page from several services' rows.

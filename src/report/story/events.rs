@@ -4,11 +4,16 @@
 //!   a client's call · a citation · an omitted step · a node's remark ──▶ Step
 //! ```
 
-use super::step::{ArrowStyle, Mark, Shape};
+use super::{
+    selection::{Candidate, Form},
+    step::{ArrowStyle, Mark, Shape},
+};
 use crate::{
     base::ids::{OpId, TxnId},
     causality::{
         faults::{Faults, node_at},
+        graph::Vertex,
+        protocol::ProtocolGraph,
         trace::{end_of, reply_to},
     },
     checkers::Citation,
@@ -133,6 +138,16 @@ impl<'a> Wording<'a> {
         let step = Step::of_node(self.run, NodeId(skip.who.0), skip.at, &predicate);
         step.in_event(skip.event).of_kind(StepKind::Missing)
     }
+}
+
+/// Returns the expiries that concern the witness. No message leads to state that is gone, so only
+/// these steps explain why a node acts as if it had never had it.
+pub(super) fn expiries(graph: &ProtocolGraph<'_>) -> Vec<Candidate> {
+    let candidate = |index| {
+        let step = note_step(graph.run, &graph.run.record().work[index])?;
+        Some(Candidate::new(Some(Vertex::Note(index)), step).in_form(Form::Act).required())
+    };
+    graph.expiries().into_iter().filter_map(candidate).collect()
 }
 
 /// Describes a remark or a poll.

@@ -214,6 +214,7 @@ impl View {
                 && let Some(text) = self.store.loss(&self.settings, &view_event(&event, partition))
             {
                 ctx.note(|| Work::Remark {
+                    expired: None,
                     text,
                     key: event.context.fields.get(self.settings.key),
                 });

@@ -1,0 +1,62 @@
+//! The message that a subject of the witness lacks, compared with the other subjects of its run.
+//!
+//! ```text
+//!   event 3   orders ─Rows─▶ relay ─Publish─▶ broker ─Batch─▶ consumer
+//!   event 4   orders ─Rows─▶ relay                     so relay never sent Publish for event 4
+//! ```
+//!
+//! No protocol declares what it should send, but most subjects take the same path. Only the subjects
+//! that got at least as far are compared, so a compensated saga is not measured by completed ones.
+//!
+//! Limits: it needs a second subject, and sees only the messages whose own fields name a subject.
+
+use super::{
+    ProtocolGraph,
+    subjects::{Subject, of_payload},
+};
+use crate::{causality::prelude::*, engine::network::Endpoint};
+use std::{collections::BTreeMap, mem::discriminant};
+
+/// The sender, the receiver and the type of a message.
+pub(crate) type Hop = (Endpoint, Endpoint, u16);
+
+impl ProtocolGraph<'_> {
+    /// Returns the first message that most comparable subjects had, and one of the witness did not.
+    pub(crate) fn unsent_message(&self) -> Option<(Subject, Hop)> {
+        let mut paths = BTreeMap::<Subject, Vec<Hop>>::new();
+        for send in self.run.entries.iter().filter(|entry| entry.kind == TraceKind::Send) {
+            let hop = (send.who, send.peer, send.label);
+            for subject in self.run.details().fields(send.event).into_iter().flat_map(of_payload) {
+                let path = paths.entry(subject).or_default();
+                if !path.contains(&hop) {
+                    path.push(hop);
+                }
+            }
+        }
+        self.subjects.iter().find_map(|subject| Some((*subject, next_hop(*subject, &paths)?)))
+    }
+}
+
+fn next_hop(subject: Subject, paths: &BTreeMap<Subject, Vec<Hop>>) -> Option<Hop> {
+    let own = paths.get(&subject).map_or(&[][..], Vec::as_slice);
+    // Without any message, a read would be compared with writes.
+    if own.is_empty() && subject.is_request() {
+        return None;
+    }
+    let mut comparable = 0;
+    let mut counts = Vec::<(Hop, usize)>::new();
+    for (other, path) in paths {
+        let is_alike = *other != subject && discriminant(other) == discriminant(&subject);
+        if !is_alike || !own.iter().all(|hop| path.contains(hop)) {
+            continue;
+        }
+        comparable += 1;
+        for hop in path.iter().filter(|hop| !own.contains(hop)) {
+            match counts.iter_mut().find(|(known, _)| known == hop) {
+                Some((_, count)) => *count += 1,
+                None => counts.push((*hop, 1)),
+            }
+        }
+    }
+    counts.into_iter().find(|(_, count)| comparable < 2 * count).map(|(hop, _)| hop)
+}
