@@ -12,7 +12,7 @@
 use crate::{
     amount::amount,
     parallel::map_in_parallel,
-    repository::{Shipped, read_file, shipped_where},
+    repository::{Shipped, read_file, shipped},
 };
 use splitbrain::{
     base::{ids::Seed, time::Time},
@@ -254,11 +254,7 @@ pub(crate) fn misplaced_marks(run: &Run, plan: &Plan) -> Vec<String> {
 
 #[test]
 fn the_diagrams_of_shipped_failures_and_passes_obey_the_laws() {
-    let scenarios = shipped_where(|it| !it.is_swarm());
-    let scenarios: Vec<_> = scenarios
-        .into_iter()
-        .step_by(std::env::var("STEP").map_or(amount(40, 1), |it| it.parse().unwrap()))
-        .collect();
+    let scenarios: Vec<_> = shipped().into_iter().step_by(amount(40, 1)).collect();
     let breaches = map_in_parallel(&scenarios, |scenario| {
         let plan = scenario.plan();
         if EVENTS_MAX < plan.runner().run(Seed(1), Recording::HashOnly).counters.events {
@@ -270,6 +266,15 @@ fn the_diagrams_of_shipped_failures_and_passes_obey_the_laws() {
     });
     let breaches = breaches.concat();
     assert!(breaches.is_empty(), "{}", breaches.join("\n"));
+}
+
+#[test]
+fn a_request_to_a_paused_node_has_one_arrow_and_a_late_steps_request_is_above_its_effects() {
+    for (name, seed) in [("relay/swarm", 8), ("data_sync/swarm", 6)] {
+        let plan = Shipped::named(name).plan();
+        let run = plan.runner().run(Seed(seed), Recording::Full);
+        assert_eq!(misplaced_marks(&run, &plan), [""; 0], "{name}");
+    }
 }
 
 #[test]

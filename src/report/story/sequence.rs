@@ -10,8 +10,8 @@
 //! It draws the marks of the story's steps and nothing else, so the text and the picture agree. Each
 //! row has its own height, so labels never overlap, and time is not to scale.
 
+mod arrows;
 mod draw;
-mod duplicates;
 mod flights;
 mod partitions;
 
@@ -188,7 +188,8 @@ fn rows<'a>(run: &Run, story: &'a Story) -> Vec<Row<'a>> {
     }
     rows.extend(pending);
     insert_causes(&mut rows, story);
-    duplicates::remove(run, &mut rows);
+    arrows::remove_duplicates(run, &mut rows);
+    arrows::move_above_effects(run, &mut rows);
 
     // Equal messages of one step share a row, and so do its equal later parts.
     rows.dedup_by(|row, above| {
