@@ -156,6 +156,7 @@ impl<'a> SystemGraph<'a> {
         roots.extend(self.subject_roots());
         roots.extend(self.withheld_effects());
         roots.extend(self.empty_writes());
+        roots.extend(self.expiries());
         roots.extend(self.witness_interruptions());
 
         Slice::of(roots, &|path| {

@@ -35,6 +35,7 @@ mod shrink;
 mod shrink_design;
 mod shrink_requests;
 mod stories;
+mod story_lines;
 mod study;
 mod sweep_jobs;
 mod why;

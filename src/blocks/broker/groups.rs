@@ -186,7 +186,10 @@ impl<E: Clone> Broker<E> {
         ctx: &mut Ctx<'_, P>,
     ) {
         if let Some(group) = self.groups.get_mut(&group) {
-            ctx.note(|| Work::remark("ended the expired session of a consumer"));
+            // For a lone consumer that is down, the session's end changes nothing that its crash has not.
+            if ctx.is_noting() && (1 < group.members.len() || !ctx.is_down(node)) {
+                ctx.note(|| Work::remark("ended the expired session of a consumer"));
+            }
             group.members.remove(&node);
             group.long_polls.retain(|_, (waiter, _)| *waiter != node);
         }

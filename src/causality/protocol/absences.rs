@@ -12,7 +12,7 @@
 
 use super::{
     ProtocolGraph,
-    subjects::{Subject, of_payload},
+    subjects::{Subject, of_call, of_payload},
 };
 use crate::{causality::prelude::*, engine::network::Endpoint};
 use std::{collections::BTreeMap, mem::discriminant};
@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, mem::discriminant};
 pub(crate) type Hop = (Endpoint, Endpoint, u16);
 
 impl ProtocolGraph<'_> {
-    /// Returns the first message that most comparable subjects had, and one of the witness did not.
+    /// Returns the first message that three in four comparable subjects had, but not the witness's.
     pub(crate) fn unsent_message(&self) -> Option<(Subject, Hop)> {
         let mut paths = BTreeMap::<Subject, Vec<Hop>>::new();
         for send in self.run.entries.iter().filter(|entry| entry.kind == TraceKind::Send) {
@@ -33,7 +33,14 @@ impl ProtocolGraph<'_> {
                 }
             }
         }
-        self.subjects.iter().find_map(|subject| Some((*subject, next_hop(*subject, &paths)?)))
+        // An earlier write of a witness is one that the last should have replaced.
+        let last_call = self.run.history.iter().map(of_call).rfind(|it| self.concerns(it));
+        let is_last = |subject: &&Subject| {
+            matches!(subject, Subject::Item(_))
+                || last_call.as_ref().is_none_or(|subjects| subjects.contains(subject))
+        };
+        let mut subjects = self.subjects.iter().filter(is_last);
+        subjects.find_map(|subject| Some((*subject, next_hop(*subject, &paths)?)))
     }
 }
 
@@ -58,5 +65,5 @@ fn next_hop(subject: Subject, paths: &BTreeMap<Subject, Vec<Hop>>) -> Option<Hop
             }
         }
     }
-    counts.into_iter().find(|(_, count)| comparable < 2 * count).map(|(hop, _)| hop)
+    counts.into_iter().find(|(_, count)| 3 * comparable <= 4 * count).map(|(hop, _)| hop)
 }

@@ -125,6 +125,20 @@ impl ProtocolGraph<'_> {
         indexes
     }
 
+    /// Returns whether a note is the expiry of another subject's state, in a turn that matters for the
+    /// witness's own. One sweep or insert may remove many entries.
+    pub(crate) fn is_incidental_expiry(&self, index: usize) -> bool {
+        let notes = &self.run.record().work;
+        let is_own = |note: &WorkNote| {
+            let Work::Remark { expired, .. } = note.work else { return None };
+            Some(self.subjects.contains(&subject_of(expired?)?))
+        };
+        let event = notes[index].event;
+        is_own(&notes[index]) == Some(false)
+            && (self.is_on_subject(event)
+                || notes.iter().any(|it| it.event == event && is_own(it) == Some(true)))
+    }
+
     /// Returns whether the work on a subject went on after its state had expired. Otherwise the expiry
     /// was only a cleanup.
     fn returns_after(&self, subject: Subject, expiry: &WorkNote) -> bool {

@@ -318,6 +318,19 @@ impl SystemGraph<'_> {
         remarks.take(LAST_CHANGES_MAX + 1).map(|(index, _)| Vertex::Note(index))
     }
 
+    /// Returns the expiries at a cited node between its citations, if their key is a cited value.
+    pub(super) fn expiries(&self) -> impl Iterator<Item = Edge> {
+        let notes = self.activity.run.record().work.iter().enumerate();
+        notes.filter_map(|(index, note)| {
+            let Work::Remark { key, expired: Some(_), .. } = note.work else { return None };
+            let citations = self.citations.iter().map(|cited| cited.citation);
+            let times = citations.filter(|it| it.node == Some(note.node)).map(|it| it.at);
+            let is_between = (times.clone().min()?..=times.max()?).contains(&note.at);
+            let is_cited = key.is_none_or(|key| self.cited_data().any(|it| it.1 == key.into()));
+            (is_between && is_cited).then(|| EdgeKind::RemovedBy.to(Vertex::Note(index)))
+        })
+    }
+
     /// Returns a step for each subscriber that never finished with a cited event.
     pub(super) fn unhandled(&self) -> impl Iterator<Item = Vertex> {
         let facts = || self.activity.values.iter().map(|value| &value.said);

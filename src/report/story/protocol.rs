@@ -125,6 +125,7 @@ impl<'a> ProtocolSlice<'a> {
                 };
                 told(self.wording.omitted_step(graph.entry(event), request))
             }
+            Vertex::Note(index) if graph.is_incidental_expiry(index) => return None,
             Vertex::Note(index) => {
                 let mut step = note_step(run, &run.record().work[index])?;
                 if let Some(key) = self.missed_fact(path).and_then(changed_key) {

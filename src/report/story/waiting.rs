@@ -57,7 +57,9 @@ pub(super) fn steps(
         let is_down = reason == DOWN_REASON;
         let is_in_story = marks().any(|mark| mark.shape.lanes().contains(&(*node).into()));
         // A system's service only counts its handlers, of which most serve other requests.
-        let is_involved = graph.is_some() && (is_in_story || cited.contains(node));
+        let is_involved = graph.is_some_and(|graph| {
+            (is_in_story || cited.contains(node)) && !names_other_request(wording, graph, reason)
+        });
         if !(concerns_all || is_involved) || is_down && has_last_crash(offered, *node) {
             continue;
         }
@@ -75,6 +77,31 @@ pub(super) fn steps(
         steps.push(at_end(run, &nodes, &format!("{verb} {state}"), &state));
     }
     steps.into_iter().map(|step| Candidate::new(None, step).required()).collect()
+}
+
+/// Returns whether a wait names requests, and none of the witness's. A node that is stuck on several
+/// usually names only its first.
+fn names_other_request(wording: &Wording<'_>, graph: &ProtocolGraph<'_>, reason: &str) -> bool {
+    let mut own = Vec::new();
+    for subject in &graph.subjects {
+        if let Subject::Request(number) = *subject {
+            own.extend(u32::try_from(number).map(|it| wording.request_name(OpId(it))));
+        }
+    }
+    let Some(first) = own.first() else { return false };
+    let is_digit = |symbol: char| symbol.is_ascii_digit();
+    let prefix = format!(" {}", first.trim_end_matches(is_digit));
+
+    let reason = format!(" {reason}");
+    let mut names_other = false;
+    for (start, _) in reason.match_indices(&prefix) {
+        let digits = reason[start + prefix.len()..].chars().take_while(|it| is_digit(*it)).count();
+        if own.iter().any(|name| *name == reason[start + 1..start + prefix.len() + digits]) {
+            return false;
+        }
+        names_other |= 0 < digits;
+    }
+    names_other
 }
 
 /// Returns whether a step tells the crash from which a node never returned.

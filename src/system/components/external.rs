@@ -28,6 +28,7 @@ use crate::{
         card::{Card, Tone},
         context::Delay,
     },
+    engine::observe::work::{Expired, Work},
     system::{
         Step,
         model::{
@@ -252,7 +253,15 @@ impl External {
         let is_current = |(_, stored_at): &&(Outcome, Time)| {
             lifetime.is_some_and(|it| at.saturating_since(*stored_at) < it)
         };
-        let stored = self.stored_outcome(to, &call).filter(is_current);
+        let earlier = self.stored_outcome(to, &call);
+        let stored = earlier.filter(is_current);
+        if earlier.is_some() && stored.is_none() && lifetime.is_some() {
+            ctx.note(|| Work::Remark {
+                text: "found that the call's idempotency key had expired".to_owned(),
+                key: call.idempotency_key,
+                expired: Some(Expired::Shared),
+            });
+        }
         if stored.is_some() {
             reach_at(ctx.me(), Situation::KeyReused, ctx);
         }

@@ -292,10 +292,7 @@ fn a_fixed_protocol_shows_the_poll_timeout_or_election_that_decided() {
         "raft/figure_8",
         &["leader of term 2", "leader of term 3", "leader of term 4"],
     );
-    assert_story_contains(
-        "idempotency_key/keys_in_memory",
-        &["was lost", "timer Timeout(call 1) fired"],
-    );
+    assert_story_contains("idempotency_key/keys_in_memory", &["was lost", "timer Timeout fired"]);
     assert_story_contains("idempotency_key/late_packet", &["which front1 had sent at 0.012s"]);
     assert_story_contains(
         "wal/a_write_that_comes_again",
