@@ -172,9 +172,13 @@ fn the_first_message_that_only_the_lost_event_lacks_is_told() {
         let story = shipped_story(name);
         assert!(story.ends_with(line), "{story}");
     }
-    // Both writes of this witness were sent everywhere.
-    let story = shipped_story("quorum/hinted_handoff_dies_with_its_holder");
-    assert!(!story.contains("never sent"), "{story}");
+    // An overwritten value and a finished transaction lack messages that most others had.
+    for name in
+        ["quorum/hinted_handoff_dies_with_its_holder", "two_phase_commit/a_node_never_returns"]
+    {
+        let story = shipped_story(name);
+        assert!(!story.contains("never sent"), "{story}");
+    }
 }
 
 #[test]

@@ -14,7 +14,13 @@ use super::{
     ProtocolGraph,
     subjects::{Subject, of_call, of_payload},
 };
-use crate::{causality::prelude::*, engine::network::Endpoint};
+use crate::{
+    causality::prelude::*,
+    engine::{
+        events::operations::{HistoryEntry, OpOutcome},
+        network::Endpoint,
+    },
+};
 use std::{collections::BTreeMap, mem::discriminant};
 
 /// The sender, the receiver and the type of a message.
@@ -34,12 +40,17 @@ impl ProtocolGraph<'_> {
             }
         }
         // An earlier write of a witness is one that the last should have replaced.
-        let last_call = self.run.history.iter().map(of_call).rfind(|it| self.concerns(it));
-        let is_last = |subject: &&Subject| {
-            matches!(subject, Subject::Item(_))
-                || last_call.as_ref().is_none_or(|subjects| subjects.contains(subject))
+        let last_call = self.run.history.iter().rfind(|call| self.concerns(&of_call(call)));
+        let may_lack_message = |subject: &&Subject| match (subject, last_call) {
+            (Subject::Item(_), _) | (_, None) => true,
+            // A request that has succeeded has had all messages that it needs.
+            (
+                Subject::Request(_),
+                Some(HistoryEntry { ending: Some((_, OpOutcome::Ok(_))), .. }),
+            ) => false,
+            (_, Some(call)) => of_call(call).contains(subject),
         };
-        let mut subjects = self.subjects.iter().filter(is_last);
+        let mut subjects = self.subjects.iter().filter(may_lack_message);
         subjects.find_map(|subject| Some((*subject, next_hop(*subject, &paths)?)))
     }
 }
