@@ -1,8 +1,9 @@
 //! The story of a failure: the violation, and the few steps that led to it.
 //!
 //! ```text
-//!   witness ──causality──▶ slice ──`protocol` │ `system`──▶ sentences ──`selection`──▶ Story
-//!                                                    `setup`: the settings that permit them ─┘
+//!   witness ──causality──▶ slice ──`protocol` │ `system`──▶ required steps and context ──`selection`──▶ Story
+//!   `needed`, `scripted`, `storage`, `waiting` ───────────▶ required steps ─────────────────┘            ▲
+//!                                                         `setup`: the settings that permit them ────────┘
 //! ```
 //!
 //! All screens and reports tell this one story, and `sequence` and `waterfall` draw it.
@@ -218,6 +219,42 @@ impl<'a> Draft<'a> {
             graph: Some(graph),
         }
     }
+
+    /// Returns the steps of all sources, and the last crash among them that has lost changes to files.
+    fn offer(
+        &mut self,
+        wording: &Wording<'_>,
+        (property, witness): (&str, &Witness),
+        wanted: Faults<'_>,
+    ) -> (Vec<Candidate>, Option<EventId>) {
+        let run = wording.run;
+        let is_scripted = run.details().is_scripted;
+        let mut offered = std::mem::take(&mut self.candidates);
+        match wanted {
+            Faults::Except(unneeded) => offered.extend(needed::faults(wording, unneeded)),
+            Faults::Nearby if is_scripted => offered.extend(needed::faults(wording, &[])),
+            Faults::Nearby => {
+                let faults = needed::few_faults(wording).into_iter();
+                offered.extend(faults.filter(|fault| fault.step.at <= self.last_cause_at));
+            }
+        }
+        if is_scripted {
+            offered.extend(needed::requests(wording, &offered));
+        }
+        offered.extend(needed::scripted_delays(run));
+        offered.extend(endless::step(run));
+
+        let file_crash = storage::add_steps(wording, witness, &mut offered);
+        offered.extend(short_writes::steps(run, witness));
+        offered.extend(traced::steps(run, witness, &offered));
+
+        if wanted == Faults::Nearby {
+            offered.extend(scripted::steps(wording, &offered, self.last_cause_at));
+        }
+        offered.extend(self.graph.iter().flat_map(events::expiries));
+        offered.extend(waiting::steps(wording, self.graph.as_ref(), property, witness, &offered));
+        (offered, file_crash)
+    }
 }
 
 impl Story {
@@ -250,7 +287,7 @@ impl Story {
         }
         let property = result.property;
         let faults = causality::faults::Faults::of(run);
-        let draft = Draft::of(run, &faults, property, witness);
+        let mut draft = Draft::of(run, &faults, property, witness);
         let setup = setup::of(run, property, &draft.slice, &draft.circumstances);
 
         if let Some(account) = &run.finding(property).account {
@@ -270,30 +307,7 @@ impl Story {
         }
 
         let wording = Wording::of(run, &faults);
-        let is_scripted = run.details().is_scripted;
-        let mut offered = draft.candidates;
-        match wanted {
-            Faults::Except(unneeded) => offered.extend(needed::faults(&wording, unneeded)),
-            Faults::Nearby if is_scripted => offered.extend(needed::faults(&wording, &[])),
-            Faults::Nearby => {
-                let faults = needed::few_faults(&wording).into_iter();
-                offered.extend(faults.filter(|fault| fault.step.at <= draft.last_cause_at));
-            }
-        }
-        if is_scripted {
-            offered.extend(needed::requests(&wording, &offered));
-        }
-        offered.extend(needed::scripted_delays(run));
-        offered.extend(endless::step(run));
-        let file_crash = storage::add_steps(&wording, witness, &mut offered);
-        offered.extend(short_writes::steps(run, witness));
-        offered.extend(traced::steps(run, witness, &offered));
-        if wanted == Faults::Nearby {
-            offered.extend(scripted::steps(&wording, &offered, draft.last_cause_at));
-        }
-        offered.extend(draft.graph.iter().flat_map(events::expiries));
-        offered.extend(waiting::steps(&wording, draft.graph.as_ref(), property, witness, &offered));
-
+        let (offered, file_crash) = draft.offer(&wording, (property, witness), wanted);
         let Selected { told, untold } = selection::select(run, offered, draft.room);
         let mut steps = selection::merge(run, &told);
         if let Some(graph) = &draft.graph {

@@ -69,11 +69,12 @@ impl<'a> Summary<'a> {
         if work.is_empty() && !is_decisive && !is_aside {
             work.extend(self.last_record(input));
         }
+        let is_routine = is_aside || self.has_many_requests && !graph.is_on_subject(input.event);
         match input.kind {
-            TraceKind::Timer if work.is_empty() && !is_decisive && !is_aside => {
+            TraceKind::Timer if work.is_empty() && !is_decisive && !is_routine => {
                 work.push(Vertex::Timer(input.event));
             }
-            TraceKind::Deliver if is_unusual || !is_aside && !is_request(graph.run, input) => {
+            TraceKind::Deliver if is_unusual || !is_routine && !is_request(graph.run, input) => {
                 work.push(Vertex::Message(input.event));
             }
             _ => {}

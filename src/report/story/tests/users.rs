@@ -9,7 +9,10 @@ use crate::{
     base::text::source::EditedText,
     causality::protocol::Method,
     engine::observe::trace::Recording,
-    prelude::*,
+    prelude::{
+        Ctx, Duration, Invariant, NoRecords, NoSteps, NodeId, NodeSpec, Protocol, Registry, Seed,
+        Time,
+    },
     scenario::{load::load, slicing::Unsliced},
 };
 use serde::{Deserialize, Serialize};
