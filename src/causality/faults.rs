@@ -7,7 +7,7 @@
 //! A fault joins a slice through an edge from a step that it hit or, in a protocol, may have affected.
 
 use super::{
-    protocol::is_short_script,
+    protocol::{is_short_script, turns::LATE_MIN},
     spans::{Downtime, RunSpans},
 };
 use crate::{
@@ -290,11 +290,15 @@ fn message_faults<'r>(run: &'r Run, lasting: &[Fault<'_>]) -> Vec<Fault<'r>> {
             _ => {}
         }
     }
-    // Every delay of a short script counts, however brief. It has hit the slowest message of its instant.
-    let mut aimed = Vec::new();
-    for at in delayed_at.into_iter().filter(|_| is_short_script(run)) {
-        let own = sends.iter().filter(|(send, _)| send.at == at && !aimed.contains(&send.event));
-        aimed.extend(own.max_by_key(|(_, latency)| *latency).map(|(send, _)| send.event));
+    // An injected delay has hit the slowest message of its instant. In a short script even a brief one counts.
+    let latency_min = if is_short_script(run) { Duration::ZERO } else { LATE_MIN };
+    let mut aimed = Set::new();
+    for at in delayed_at {
+        let later = sends[sends.partition_point(|(send, _)| send.at < at)..].iter();
+        let own = later.take_while(|(send, _)| send.at == at);
+        let others =
+            own.filter(|(send, latency)| latency_min <= *latency && !aimed.contains(&send.event));
+        aimed.extend(others.max_by_key(|(_, latency)| *latency).map(|(send, _)| send.event));
     }
     for (send, latency) in sends {
         if LONG <= latency || aimed.contains(&send.event) {

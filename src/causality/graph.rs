@@ -228,7 +228,12 @@ impl Slice {
     }
 
     /// Adds a vertex that a story must have, without following its edges.
-    pub(crate) fn require(&mut self, vertex: Vertex) {
+    pub(crate) fn require(&mut self, mut vertex: Vertex) {
+        // One step tells that a message was on its way, whichever act it missed.
+        if let Vertex::InFlight(receipt, _) = vertex {
+            let is_same = |it: &&Vertex| matches!(it, Vertex::InFlight(own, _) if *own == receipt);
+            vertex = self.vertices.keys().find(is_same).copied().unwrap_or(vertex);
+        }
         let edge = EdgeKind::Needed.to(vertex);
         self.vertices.entry(vertex).or_insert(Path {
             from: None,

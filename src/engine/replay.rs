@@ -233,6 +233,10 @@ impl Replay {
         origin.message.map(|link| link.turn).or(origin.crash)
     }
 
+    pub(crate) fn has_skipped_step(&self, turn: usize) -> bool {
+        self.outputs[turn].has_skipped
+    }
+
     pub(crate) fn message_of(&self, turn: usize) -> Option<Link> {
         self.origins[turn].message
     }

@@ -48,6 +48,17 @@ pub(crate) struct Sliced {
     pub(crate) absences: Vec<Absence>,
     /// The turns that would have prevented the violation if their clocks had shown an earlier time.
     pub(crate) timed: Vec<EventId>,
+    /// The turns that would have prevented it if they had taken a step that the scenario omits.
+    pub(crate) harmful_skips: Vec<EventId>,
+}
+
+impl Sliced {
+    /// Returns whether the violation needs a turn, or needs a crash to undo it.
+    pub(crate) fn needs(&self, turn: EventId) -> bool {
+        let is_undone =
+            |it: &Absence| matches!(*it, Absence::Forgotten { receipt, .. } if receipt == turn);
+        self.turns.contains(&turn) || self.absences.iter().any(is_undone)
+    }
 }
 
 /// Why a violation is not sliced.
@@ -170,11 +181,13 @@ fn slice(run: &Run, source: &ReplaySource, violation: &Violation) -> Result<Slic
 
     let absences = [search.missing_messages(&kept), search.postponed_timeouts(&kept)].concat();
     let timed = search.timed_turns(&kept);
+    let harmful_skips = search.harmful_skips(&kept);
     let turns = search.replay.turns();
     Ok(Sliced {
         turns: kept.iter().map(|turn| turns[*turn].event).collect(),
         absences,
         timed: timed.into_iter().map(|turn| turns[turn].event).collect(),
+        harmful_skips: harmful_skips.into_iter().map(|turn| turns[turn].event).collect(),
     })
 }
 

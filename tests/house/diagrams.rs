@@ -283,12 +283,12 @@ fn report_markup(name: &str) -> String {
 fn a_report_states_its_violation_once_and_folds_the_rest() {
     let markup = report_markup("relay/disks_that_forget");
     assert_eq!(markup.matches("accepted item 53 at 617.2ms").count(), 1);
-    assert!(!markup.contains("One request") && !markup.contains(" open>"));
+    assert!(!markup.contains(" request</h2>") && !markup.contains(" open>"));
 }
 
 #[test]
-fn the_report_of_a_pass_draws_one_request() {
+fn the_report_of_a_pass_draws_its_requests() {
     let markup = report_markup("data_sync/small_data_sync");
-    let (_, section) = markup.split_once("<h2>One request</h2>").unwrap();
+    let (_, section) = markup.split_once("<h2>All requests</h2>").unwrap();
     assert!(section[..section.find("</section>").unwrap()].contains("<svg"));
 }

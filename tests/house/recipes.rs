@@ -38,7 +38,7 @@ const EVIDENCE: [&[&str]; 31] = [
     &["r1's clock jumped by -800ms", "the write of 2 to key 0 was acknowledged"],
     &["its disk kept a part of record 85", "replayed records 1 to 84"],
     &["VIOLATED recovery.acknowledged"],
-    &["acknowledge syncs without persisting", "VIOLATED recovery.acknowledged"],
+    &["without persisting them", "VIOLATED recovery.acknowledged"],
     &["p crashed during a sync"],
     &["log.1 is damaged"],
     &["p2 voted no on t1", "c decided abort on t1"],

@@ -22,6 +22,7 @@ use crate::{
     engine::{
         events::facts::Fact,
         faults::{CrashMode, FaultAction, script::RandomDecision},
+        observe::trace::details::LostRecord,
     },
 };
 use std::{cmp::Reverse, mem::discriminant};
@@ -233,16 +234,28 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
-    /// Returns the restart after a crash of a user's node that lost records, unless a fact about the
-    /// witness's subjects tells that loss.
-    fn restart_with_loss(&self, crash: &TraceEntry) -> Option<Edge> {
-        let lost = self.run.details().lost_in(crash.event);
+    /// Returns the restart after a crash that has lost records, unless a fact about the witness's
+    /// subjects tells that loss.
+    pub(super) fn restart_with_loss(&self, crash: &TraceEntry) -> Option<Edge> {
+        let lost = self.lost_records(crash.event);
         let mut reported = self.own_statements().filter_map(|statement| statement.entry);
         let is_told = reported.any(|entry| lost.iter().any(|record| record.written == entry.event));
-        let is_users = self.run.catalog.is_users || self.run.catalog.runs_program;
-        let boot =
-            self.restart_after(crash).filter(|_| is_users && !lost.is_empty() && !is_told)?;
+        let boot = self.restart_after(crash).filter(|_| !lost.is_empty() && !is_told)?;
         Some(EdgeKind::InterruptedBy.to(Vertex::Turn(boot.event)))
+    }
+
+    /// Returns the records that a crash has lost. A built-in protocol expects to lose many, so only
+    /// those of the witness's subjects and of its slice count.
+    pub(crate) fn lost_records(&self, crash: EventId) -> Vec<LostRecord> {
+        let is_users = self.run.catalog.is_users || self.run.catalog.runs_program;
+        let mut lost = self.run.details().lost_in(crash).to_vec();
+        lost.retain(|record| {
+            let turn = self.turns.input(record.written);
+            is_users
+                || self.concerns(self.turns.subjects(record.written))
+                || turn.is_some_and(|it| self.sliced.is_ok_and(|sliced| sliced.needs(it.event)))
+        });
+        lost
     }
 
     /// Returns the next crash of the node that stated a fact.
@@ -329,7 +342,11 @@ impl<'a> ProtocolGraph<'a> {
         let turn = self.turns.input(skip.event);
         let is_interrupted = turn.is_some()
             && crash.is_some_and(|(_, crash)| self.turns.input(crash.entry.event) == turn);
+        let is_harmful = |input: &TraceEntry| {
+            self.sliced.is_ok_and(|sliced| sliced.harmful_skips.contains(&input.event))
+        };
         SkipRank {
+            is_unconfirmed: !turn.is_some_and(is_harmful),
             is_off_subject: !self.is_on_subject(skip.event),
             is_at_first_boot: is_at_boot && self.faults.crash_before(node, skip.event).is_none(),
             has_lost_nothing: self.crash_that_undid(skip.event).is_none(),
@@ -347,6 +364,8 @@ impl<'a> ProtocolGraph<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 #[expect(clippy::struct_excessive_bools, reason = "independent criteria, in their order")]
 struct SkipRank {
+    /// Whether no experiment has prevented the violation by taking the step in this turn.
+    is_unconfirmed: bool,
     is_off_subject: bool,
     /// A node that starts for the first time has nothing to recover.
     is_at_first_boot: bool,

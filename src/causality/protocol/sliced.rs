@@ -52,11 +52,15 @@ impl ProtocolGraph<'_> {
     ) {
         match input.kind {
             TraceKind::Crash | TraceKind::Boot => {
-                if let Some((crash, _)) = self.faults.crash_before(NodeId(input.who.0), input.event)
-                {
-                    steps.required.extend(self.with_causes(crash));
+                let node = NodeId(input.who.0);
+                if let Some((vertex, crash)) = self.faults.crash_before(node, input.event) {
+                    steps.required.extend(self.with_causes(vertex));
+                    steps.required.extend(self.restart_with_loss(crash.entry).map(|edge| edge.to));
                 }
             }
+            // The graph has the losses of the witness's subjects already.
+            TraceKind::Timer
+                if summary.is_some() && !self.turns.subjects(input.event).is_empty() => {}
             TraceKind::Timer => steps.context.extend(self.faults_behind_timer(input)),
             _ => steps.required.extend(self.faults_of_receipt(input)),
         }
@@ -103,8 +107,8 @@ impl ProtocolGraph<'_> {
                     Some(receipt) if receipt.kind == TraceKind::Deliver => {
                         self.add_overtaken(receipt, missed_by, steps);
                     }
-                    Some(loss) => self.add_loss(loss, steps),
-                    None => {}
+                    Some(loss) if loss.at <= self.horizon => self.add_loss(loss, steps),
+                    _ => {}
                 }
                 Vec::new()
             }

@@ -27,8 +27,10 @@ pub(super) struct Summary<'a> {
     elections: Table<EventId, Vertex>,
     /// The requests about which each node states facts.
     reported: Set<(NodeId, Subject)>,
-    /// Whether the work for other requests is too much to tell.
-    has_many_requests: bool,
+    /// Whether the witness has a request, an item or a write among its subjects.
+    names_work: bool,
+    /// If the slice has many other requests, the first of the last few.
+    recent_from: Option<EventId>,
 }
 
 impl<'a> Summary<'a> {
@@ -39,10 +41,13 @@ impl<'a> Summary<'a> {
         let mut reported: Vec<_> =
             statements.flat_map(|it| it.subjects.iter().map(|own| (it.node, *own))).collect();
         reported.retain(|(_, subject)| subject.is_request());
-        let others = inputs.iter().filter(|it| is_request(graph.run, it) && is_aside(graph, it));
+        let mut others = inputs.to_vec();
+        others.retain(|input| is_request(graph.run, input) && !graph.is_on_subject(input.event));
+        let surplus = others.len().saturating_sub(OTHER_REQUESTS_MAX);
         Self {
             graph,
-            has_many_requests: OTHER_REQUESTS_MAX < others.count(),
+            names_work: graph.subjects.iter().any(|subject| is_work(*subject)),
+            recent_from: (0 < surplus).then(|| others[surplus].event),
             disturbed_at: faults.chain(request).min().unwrap_or(Time::ZERO),
             elections: elections(graph),
             reported: reported.into_iter().collect(),
@@ -62,14 +67,15 @@ impl<'a> Summary<'a> {
             decisions.extend(self.elections.get(&input.event));
         }
 
-        let is_aside = is_aside(graph, input);
+        let is_aside = self.is_aside(input);
         let is_unusual = graph.turns.is_late(input) || graph.is_repeated(input);
         let is_decisive = !decisions.is_empty() || self.elections.contains_key(&input.event);
         let mut work = self.facts(input, is_aside);
         if work.is_empty() && !is_decisive && !is_aside {
             work.extend(self.last_record(input));
         }
-        let is_routine = is_aside || self.has_many_requests && !graph.is_on_subject(input.event);
+        let is_routine =
+            (self.names_work || self.recent_from.is_some()) && !graph.is_on_subject(input.event);
         match input.kind {
             TraceKind::Timer if work.is_empty() && !is_decisive && !is_routine => {
                 work.push(Vertex::Timer(input.event));
@@ -86,9 +92,25 @@ impl<'a> Summary<'a> {
         }
 
         steps.required.extend(decisions);
-        if !(is_aside && self.has_many_requests) {
+        if !(is_aside && self.recent_from.is_some()) {
             steps.required.extend(work);
         }
+    }
+
+    /// Returns whether a turn works only for other requests than those of the witness. If that has none,
+    /// the last few take their place.
+    fn is_aside(&self, input: &TraceEntry) -> bool {
+        let graph = self.graph;
+        let mut subjects = graph.turns.subjects(input.event).to_vec();
+        for step in graph.turns.steps(input.event) {
+            if let Vertex::Fact(signal) = *step {
+                subjects.extend(&graph.statement(signal).subjects);
+            }
+        }
+        let is_early = self.recent_from.is_some_and(|recent| input.event < recent);
+        (self.names_work || is_early)
+            && subjects.iter().any(|subject| is_work(*subject))
+            && !graph.concerns(&subjects)
     }
 
     /// Returns the facts of a turn about the witness's subjects, or else its first one. For another
@@ -121,17 +143,8 @@ impl<'a> Summary<'a> {
     }
 }
 
-/// Returns whether a turn works only for other requests than those of the witness.
-fn is_aside(graph: &ProtocolGraph<'_>, input: &TraceEntry) -> bool {
-    let is_work = |subject: &Subject| !matches!(subject, Subject::Key(_) | Subject::Position(_));
-    let has_work = |step: &Vertex| match *step {
-        Vertex::Fact(signal) => graph.statement(signal).subjects.iter().any(is_work),
-        _ => false,
-    };
-    graph.subjects.iter().any(is_work)
-        && (graph.turns.subjects(input.event).iter().any(is_work)
-            || graph.turns.steps(input.event).iter().any(has_work))
-        && !graph.is_on_subject(input.event)
+const fn is_work(subject: Subject) -> bool {
+    !matches!(subject, Subject::Key(_) | Subject::Position(_))
 }
 
 fn is_request(run: &Run, input: &TraceEntry) -> bool {

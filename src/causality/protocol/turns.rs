@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 /// A message is late if it takes this many times the median latency, and at least `LATE_MIN`.
 /// Ordinary jitter stays below both.
 const LATE_FACTOR: u64 = 5;
-const LATE_MIN: Duration = Duration::from_millis(20);
+pub(crate) const LATE_MIN: Duration = Duration::from_millis(20);
 
 /// A fact that a node has stated or replayed.
 pub(crate) struct Statement<'a> {

@@ -39,6 +39,8 @@ pub(super) struct Output {
     pub(super) replies: Vec<(OpId, OpOutcome)>,
     /// Batches of signals. Only the first batch with a key counts.
     pub(super) signals: Vec<(Option<u64>, Vec<SignalKind>)>,
+    /// Whether it has reached a step that the scenario omits.
+    pub(super) has_skipped: bool,
     pub(super) panic: Option<String>,
 }
 
@@ -166,7 +168,8 @@ impl Performer<'_> {
                 self.state(None, &value.facts(ValueRole::Answers(op)).collect::<Vec<_>>());
                 self.output.replies.push((op, answer.into()));
             }
-            Effect::Mark(_) | Effect::ReplyWithHint(_, ReplyHint::Unknown) => {}
+            Effect::Mark(step) => self.output.has_skipped |= self.core.setup.is_ablated(step),
+            Effect::ReplyWithHint(_, ReplyHint::Unknown) => {}
             Effect::File(_) | Effect::Sync(..) | Effect::ReadFile(..) | Effect::Call(_) => {
                 return None;
             }

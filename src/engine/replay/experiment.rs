@@ -25,6 +25,7 @@ use std::{
     collections::VecDeque,
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
+    sync::Arc,
 };
 
 /// The number of handlers that an added message may cause: enough for a response and its effect.
@@ -49,6 +50,8 @@ pub(crate) enum Change {
     Deliver(Link),
     /// The turn sees an earlier time.
     Time(usize, Time),
+    /// The turn takes the steps that the scenario omits.
+    TakeAllSteps(usize),
     /// Just before a turn, a timer of this type fires on a node, if it is overdue by then.
     Fire { before: usize, node: NodeId, label: u16 },
 }
@@ -56,6 +59,9 @@ pub(crate) enum Change {
 #[derive(Default)]
 pub(crate) struct Outcome {
     pub(super) outputs: Table<usize, Output>,
+    /// Those of the handlers that an added message has caused, with their nodes. Such a handler may have
+    /// sent what a later turn sent in the run, as when a quorum is complete earlier.
+    pub(super) added: Vec<(NodeId, Output)>,
     /// The first turn after which the invariant is false, and its message.
     pub(crate) violation: Option<(usize, String)>,
     /// The message of the panic in the last turn.
@@ -122,7 +128,10 @@ impl Replay {
     /// Returns `None` if the experiment is impossible, or panics before its last turn.
     pub(crate) fn run(&mut self, experiment: &Experiment<'_>) -> Option<Outcome> {
         let _section = Section::of(&self.handlers.core().catalog);
+        let setup = Arc::clone(&self.handlers.core().setup);
         let outcome = quietly(|| self.take_turns(experiment));
+        // A panic may have left the setup of one turn in place.
+        self.handlers.core().setup = setup;
         self.handlers.core().payloads.truncate(self.extent);
         outcome.ok()?
     }
@@ -150,7 +159,12 @@ impl Replay {
                 known => known.or_else(|| self.fields_of(cluster.node(node))),
             };
 
-            let mut output = self.take_turn(&mut cluster, index, input, time)?;
+            let mut output = match experiment.change {
+                Some(Change::TakeAllSteps(turn)) if turn == index => {
+                    self.take_turn_with_all_steps(&mut cluster, index, input)?
+                }
+                _ => self.take_turn(&mut cluster, index, input, time)?,
+            };
             if let Some(earlier) = earlier_fields
                 && let Some(fields) = self.fields_of(cluster.node(node))
             {
@@ -160,7 +174,7 @@ impl Replay {
             if let Some(Change::Deliver(link)) = experiment.change
                 && link.turn == index
             {
-                self.deliver_at_once(&mut cluster, link, &mut output)?;
+                outcome.added = self.deliver_at_once(&mut cluster, link, &mut output)?;
             }
             output.signals.splice(..0, fired);
             outcome.panic = output.panic.take();
@@ -201,7 +215,10 @@ impl Replay {
         if let Input::Message { message, .. } = &mut input
             && let Some(link) = self.message_of(index).filter(|link| start <= link.turn)
         {
-            *message = self.counterpart(link, outcome.outputs.get(&link.turn)?)?.message;
+            let sender = self.turns[link.turn].node;
+            let added = outcome.added.iter().filter(|(node, _)| *node == sender).map(|it| &it.1);
+            let mut outputs = [outcome.outputs.get(&link.turn)?].into_iter().chain(added);
+            *message = outputs.find_map(|output| self.counterpart(link, output))?.message;
         }
         Some(input)
     }
@@ -217,30 +234,45 @@ impl Replay {
         alike.clone().find(|other| other.digest == own.digest).or_else(|| alike.nth(nth)).copied()
     }
 
-    /// Delivers a message of a turn and those that it causes, as further effects of that turn.
+    /// Delivers a message of a turn and those that it causes. Their signals join those of that turn.
     fn deliver_at_once(
         &mut self,
         cluster: &mut Cluster,
         link: Link,
         output: &mut Output,
-    ) -> Option<()> {
+    ) -> Option<Vec<(NodeId, Output)>> {
         let first = self.counterpart(link, output).map(|sent| (self.turns[link.turn].node, sent));
         let mut queue = VecDeque::from_iter(first);
+        let mut all = Vec::new();
         for _ in 0..ADDED_TURNS_MAX {
             let Some((from, Sent { to, message, .. })) = queue.pop_front() else { break };
             if cluster.node(to).state.is_none() {
                 continue;
             }
             let input = Input::Message { from, message, sent: EventId(0) };
-            let added = self.call_handler(cluster.node_mut(to), to, input, None)?;
+            let mut added = self.call_handler(cluster.node_mut(to), to, input, None)?;
             if added.panic.is_some() {
                 return None;
             }
             queue.extend(added.sends.iter().map(|sent| (to, *sent)));
-            output.signals.extend(added.signals);
+            output.signals.append(&mut added.signals);
+            all.push((to, added));
             self.check_invariant(cluster, to, link.turn)?;
         }
-        Some(())
+        Some(all)
+    }
+
+    fn take_turn_with_all_steps(
+        &mut self,
+        cluster: &mut Cluster,
+        index: usize,
+        input: Input,
+    ) -> Option<Output> {
+        let setup = Arc::clone(&self.handlers.core().setup);
+        Arc::make_mut(&mut self.handlers.core().setup).ablated = 0;
+        let output = self.take_turn(cluster, index, input, None);
+        self.handlers.core().setup = setup;
+        output
     }
 
     fn fire_overdue_timer(

@@ -143,8 +143,9 @@ impl Replay {
             _ if !is_received && !outer.receipts.is_empty() => OpOutcome::NotDone,
             None => recorded,
             Some(turn) => {
-                let output = self.output_in(start, outcome, turn);
-                let reply = output.and_then(|it| it.replies.iter().find(|(own, _)| *own == op));
+                let added = outcome.added.iter().map(|(_, output)| output);
+                let outputs = added.chain(self.output_in(start, outcome, turn));
+                let reply = outputs.flat_map(|it| &it.replies).find(|(own, _)| *own == op);
                 reply.map_or(OpOutcome::Unknown, |(_, ending)| *ending)
             }
         };

@@ -102,7 +102,9 @@ impl Tally {
                 Err(reason) => *self.unsliced.entry(reason.label()).or_default() += 1,
                 Ok(sliced) if is_reproduced(plan, run, result, &sliced.turns) => self.sliced += 1,
                 Ok(_) => {
-                    self.breaches.push(format!("{}@{} {}", plan.name, run.seed, result.property));
+                    let address = format!("{}@{} {}", plan.name, run.seed, result.property);
+                    let omitted = plan.setup.ablated;
+                    self.breaches.push(format!("{address}, without the steps {omitted:#b}"));
                 }
             }
         }

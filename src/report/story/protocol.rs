@@ -67,11 +67,13 @@ impl<'a> ProtocolSlice<'a> {
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate> {
-        let worded = self
-            .slice
-            .vertices
-            .values()
-            .filter_map(|path| Some(self.candidate(path)?.required_if(self.is_required(path))));
+        let follows_states = self.graph.follows_states();
+        let worded = self.slice.vertices.values().filter_map(|path| {
+            let candidate = self.candidate(path)?.required_if(self.is_required(path));
+            // A slice has the steps that suffice, and the graph also those that a reader expects.
+            let is_addition = path.edge.kind == EdgeKind::Needed && !follows_states;
+            Some(if is_addition { candidate.unranked() } else { candidate })
+        });
         worded.collect()
     }
 

@@ -49,6 +49,13 @@ impl ProtocolSlice<'_> {
         if input.kind == TraceKind::Timer && self.is_interrupted(input) && is_blank && !is_cited {
             return None;
         }
+        // The step that receives its result says enough about a node's message to itself.
+        let is_own = input.kind == TraceKind::Deliver && input.who == input.peer;
+        let only_sends =
+            self.graph.turns.effects(input).iter().all(|it| it.kind == TraceKind::Send);
+        if is_own && only_sends && !is_cited && !self.graph.has_effect(input) {
+            return None;
+        }
         let occasion = self.occasion(input);
         let (summary, predicate) = if self.graph.last_input == Some(input.event) {
             let (reads, ending) = (self.last_reads(input), self.ending());
@@ -106,7 +113,7 @@ impl ProtocolSlice<'_> {
         match (input.kind, self.crash_before(input)) {
             (TraceKind::Boot, None) => "started".to_owned(),
             (TraceKind::Boot, Some(crash)) => {
-                match describe_lost_records(run.details().lost_in(crash)) {
+                match describe_lost_records(&self.graph.lost_records(crash)) {
                     Some(lost) => format!("restarted without {lost}"),
                     None => "restarted".to_owned(),
                 }

@@ -29,9 +29,6 @@ pub(super) const ROOM: [usize; DISTANCE_MAX as usize + 1] = [14, 14, 14, 12, 9];
 /// The same for a story of handlers, in which no line stands for several nodes.
 pub(super) const STATE_ROOM: [usize; STATE_DISTANCE_MAX as usize + 1] =
     [16, 16, 16, 16, 14, 12, 10, 10];
-/// However many steps are required, this many lines of context may join them, if they are `NEAR`.
-const NEAR_LINES_MIN: usize = 6;
-const NEAR: u32 = 1;
 /// The distance that an ordinary step gains if another line implies it.
 const IMPLIED: u32 = 2;
 /// The numbers of faults of nodes and links, and of different faults of messages.
@@ -158,6 +155,11 @@ impl Candidate {
         self.need == Need::Required
     }
 
+    /// Lets it take no room from the steps that the causal graph has ranked.
+    pub(super) fn unranked(self) -> Self {
+        Self { distance: None, ..self }
+    }
+
     /// Moves it further from the witness.
     pub(super) fn further(self, distance: u32) -> Self {
         Self { distance: self.distance.map(|own| own + distance), ..self }
@@ -231,35 +233,33 @@ pub(super) struct Selected {
 /// Keeps all required steps, and adds the nearest context while there is room.
 pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> Selected {
     let candidates = fold(without_duplicates(candidates));
-    let mut chosen: Set<usize> =
-        (0..candidates.len()).filter(|index| candidates[*index].is_required()).collect();
-    let required = Size::of(run, &candidates, &chosen);
-    let mut size = required;
+    let mut nearest = Set::new();
+    let mut length = 0;
     let mut untold = Vec::new();
-
-    for index in context_by_rank(&candidates).into_iter().take(CANDIDATES_MAX) {
-        let Candidate { step, distance, .. } = &candidates[index];
+    for index in by_rank(&candidates).into_iter().take(CANDIDATES_MAX) {
+        let candidate @ Candidate { step, distance, .. } = &candidates[index];
         // A fault is seldom incidental, so it has the room of the nearest steps.
         let distance = distance.filter(|_| !step.is_lasting_fault()).unwrap_or(0);
-        let mut room = rooms.get(distance as usize).copied().unwrap_or(0);
-        if distance <= NEAR {
-            room = room.max(required.lines + NEAR_LINES_MIN);
-        }
+        let room = rooms.get(distance as usize).copied().unwrap_or(0);
 
-        chosen.insert(index);
-        let larger = Size::of(run, &candidates, &chosen);
+        nearest.insert(index);
+        let size = Size::of(run, &candidates, &nearest);
         // A step that joins a line needs no room.
-        if larger.lines <= size.lines.max(room)
-            && larger.lasting_faults <= size.lasting_faults.max(FAULTS_MAX)
-            && larger.message_faults <= size.message_faults.max(MESSAGE_FAULTS_MAX)
+        if size.lines <= length.max(room)
+            && size.lasting_faults <= FAULTS_MAX
+            && size.message_faults <= MESSAGE_FAULTS_MAX
         {
-            size = larger;
+            length = size.lines;
         } else {
-            chosen.remove(&index);
-            untold.extend(step.event.filter(|_| step.kind != StepKind::Fault));
+            nearest.remove(&index);
+            let is_omitted = !candidate.is_required() && step.kind != StepKind::Fault;
+            untold.extend(step.event.filter(|_| is_omitted));
         }
     }
-    Selected { told: chosen.iter().map(|index| candidates[*index].clone()).collect(), untold }
+
+    let numbered = candidates.into_iter().enumerate();
+    let told = numbered.filter(|(index, it)| it.is_required() || nearest.contains(index));
+    Selected { told: told.map(|(_, candidate)| candidate).collect(), untold }
 }
 
 /// Drops each step that an earlier source has offered. That one is then required if either is.
@@ -284,12 +284,13 @@ fn without_duplicates(candidates: Vec<Candidate>) -> Vec<Candidate> {
     distinct
 }
 
-/// Returns the indexes of the steps that are not required, the nearest first.
-fn context_by_rank(candidates: &[Candidate]) -> Vec<usize> {
+/// Returns the indexes of the steps that take room, the nearest first.
+fn by_rank(candidates: &[Candidate]) -> Vec<usize> {
     let last_cited = candidates.iter().rfind(|it| it.step.kind == StepKind::Evidence);
     let violated_at = last_cited.map_or(Time::MAX, |cited| cited.step.at);
+    let takes_room = |it: &Candidate| it.distance.is_some() || it.need == Need::Context;
     let mut ranked: Vec<usize> =
-        (0..candidates.len()).filter(|index| !candidates[*index].is_required()).collect();
+        (0..candidates.len()).filter(|index| takes_room(&candidates[*index])).collect();
     ranked.order_by_key(|index| {
         let Candidate { step, distance, form, is_anomaly, .. } = &candidates[*index];
         let gap = step.at.as_nanos().abs_diff(violated_at.as_nanos());
@@ -306,8 +307,7 @@ fn context_by_rank(candidates: &[Candidate]) -> Vec<usize> {
     ranked
 }
 
-/// The numbers of lines that steps of the causal graph take.
-#[derive(Clone, Copy)]
+/// The numbers of lines that steps take.
 struct Size {
     lines: usize,
     lasting_faults: usize,
@@ -316,8 +316,7 @@ struct Size {
 
 impl Size {
     fn of(run: &Run, candidates: &[Candidate], chosen: &Set<usize>) -> Self {
-        let steps = chosen.iter().map(|index| &candidates[*index]);
-        let lines = lines(run, steps.filter(|it| it.distance.is_some() || !it.is_required()));
+        let lines = lines(run, chosen.iter().map(|index| &candidates[*index]));
         let faults = lines.iter().map(|line| &line[0].step).filter(|it| it.kind == StepKind::Fault);
         let lasting_faults = faults.clone().filter(|fault| fault.is_lasting_fault()).count();
         Self { lines: lines.len(), lasting_faults, message_faults: faults.count() - lasting_faults }

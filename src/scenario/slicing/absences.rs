@@ -1,9 +1,10 @@
-//! Finds what a violation needs although it is no turn: a message or a timeout that did not come, and
-//! the time.
+//! Finds what a violation needs although it is no turn: a message, a timeout or a step that did not
+//! come, and the time.
 //!
 //! ```text
 //!   slice + a message that was lost, overtaken or forgotten ──no violation──▶ its absence is a cause
 //!   slice + a timer that is overdue in it ────────────────────no violation──▶ so is the turn that put it off
+//!   slice + an omitted step in one turn ──────────────────────no violation──▶ that skip is a cause
 //!   slice + an earlier clock for one turn ────────────────────no violation──▶ that turn's time is a cause
 //! ```
 //!
@@ -128,7 +129,9 @@ impl Search {
         let missed_by = next.map(|turn| turns[turn].event);
         let crash = self.next_crash(link.turn).map(|turn| turns[turn].event);
         match self.replay.send_event(link) {
-            Some(send) => Some(Absence::Undelivered { send, missed_by }),
+            Some(send) => {
+                Some(Absence::Undelivered { send, missed_by: missed_by.filter(|it| send < *it) })
+            }
             None => crash.filter(|_| receipt.is_none()).map(|crash| Absence::Unsent { crash }),
         }
     }
@@ -139,6 +142,18 @@ impl Search {
         (turn..turns.len()).find(|it| {
             turns[*it].node == turns[turn].node && matches!(turns[*it].input, Input::Crash)
         })
+    }
+
+    /// Returns the turns that prevent the violation if they take the steps that the scenario omits.
+    pub(super) fn harmful_skips(&mut self, kept: &Set<usize>) -> Vec<usize> {
+        let work_max = self.replay.work + WORK_MAX;
+        let mut skips: Vec<usize> = kept.iter().copied().collect();
+        skips.retain(|&turn| {
+            self.replay.has_skipped_step(turn)
+                && self.replay.work < work_max
+                && !self.is_violated(0, kept, Some(Change::TakeAllSteps(turn)))
+        });
+        skips
     }
 
     /// Returns the turns that prevent the violation if they get the time of their node's first kept turn.

@@ -111,10 +111,14 @@ impl Goal {
             // An invariant need not cite requests, and another one could take the place of the run's.
             Judge::Invariant(wanted) => outcome.violation.as_ref().is_some_and(|(_, message)| {
                 wanted.as_ref().is_none_or(|wanted| words(message) == *wanted)
-                    && replay.has_same_responses(outcome)
+                    && (experiment.change.is_some() || replay.has_same_responses(outcome))
             }),
             Judge::Checker(judge, wanted) => {
-                judge.evidence(replay, experiment, outcome).as_ref() == Some(wanted)
+                // An added message may do the work of a cited turn, and that prevents nothing.
+                judge.evidence(replay, experiment, outcome).is_some_and(|found| {
+                    found.kind == wanted.kind
+                        && (experiment.change.is_some() || found.events == wanted.events)
+                })
             }
         }
     }

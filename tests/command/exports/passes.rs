@@ -259,8 +259,8 @@ fn a_request_to_a_node_that_is_down_is_drawn_as_lost() {
         with_class(Document::parse(&svg).unwrap().root(), "untravelled").len()
     };
     assert_eq!(lost_arrows("30ms"), 0);
-    // Both writes, and the step that says why they were lost.
-    assert_eq!(lost_arrows("5ms"), 3);
+    // One for each write.
+    assert_eq!(lost_arrows("5ms"), 2);
 }
 
 /// Returns the number of arrows that start above the crash of a diagram, and end below its restart.

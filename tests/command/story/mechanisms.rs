@@ -141,9 +141,10 @@ fn a_clock_that_no_handler_reads_is_told_only_among_at_most_three_faults() {
     let jump = |nth| {
         format!(r#"(id:"j{nth}",when:At("{nth}ms"),do:JumpClock(node:Node("bank1"),by:"+1s"))"#)
     };
-    for (count, told) in [(3, 3), (4, 0)] {
+    for (count, told) in [(3, 1), (4, 0)] {
         let jumps = (1..=count).map(jump).collect::<Vec<_>>().join(",");
         let story = story_of(&call(0, &format!("run system/lost_deposit --set faults=[{jumps}]")));
+        assert_eq!(story.matches("clock jumped by +1s (3 times").count(), told, "{story}");
         assert_eq!(story.matches("clock jumped").count(), told, "{story}");
     }
 }

@@ -4,8 +4,7 @@
 //!   logged inputs ──▶ the handlers ──▶ mail · timers · logs ──▶ the plan's own checkers ──▶ fingerprint
 //! ```
 //!
-//! It shares only the log of the run and the calls of the handlers. It has no snapshots, and it compares
-//! messages and timers by their text.
+//! It shares only the log of the run and the calls of the handlers. It has no snapshots and no goal.
 
 use crate::{
     checkers::{CheckResult, EndOfRun, Verdict, Witness},
@@ -73,8 +72,8 @@ struct Actor {
     state: Option<State>,
     log: Vec<LoggedRecord>,
     synced: usize,
-    /// Each with its text and the turn that has set it.
-    timers: Vec<(TimerSlot, String, usize)>,
+    /// Each with its digest and the turn that has set it.
+    timers: Vec<(TimerSlot, u64, usize)>,
 }
 
 struct Stage {
@@ -186,8 +185,8 @@ fn judge(plan: &Plan, run: &Run, signals: &[Signal], property: &str) -> Option<V
 }
 
 impl Stage {
-    fn text(&mut self, payload: Payload) -> String {
-        format!("{:?}", self.replay.handlers.core().payloads.as_debug(payload))
+    fn content(&mut self, payload: Payload) -> u64 {
+        self.replay.handlers.core().payloads.digest(payload).fold.short()
     }
 
     fn label(&mut self, payload: Payload) -> u16 {
@@ -277,23 +276,23 @@ impl Stage {
         let link = self.replay.message_of(index)?;
         let to = self.replay.turns[index].node;
         let label = self.label(Payload::Message(recorded));
-        let text = self.text(Payload::Message(recorded));
+        let content = self.content(Payload::Message(recorded));
         let earlier = self.replay.messages_from(link.turn).take(link.position);
         let nth = earlier.filter(|(_, other, kind)| (*other, *kind) == (to, label)).count();
 
         let mut alike = self.mail.get(&link.turn)?.clone();
         alike.retain(|(other, slot)| *other == to && self.label(Payload::Message(*slot)) == label);
-        let equal = alike.iter().find(|(_, slot)| self.text(Payload::Message(*slot)) == text);
+        let equal = alike.iter().find(|(_, slot)| self.content(Payload::Message(*slot)) == content);
         equal.or(alike.get(nth)).map(|(_, slot)| *slot)
     }
 
     fn timer_for(&mut self, index: usize, recorded: TimerSlot) -> Option<TimerSlot> {
         let own = usize::from(self.replay.turns[index].node.0);
         let label = self.label(Payload::Timer(recorded));
-        let text = self.text(Payload::Timer(recorded));
+        let content = self.content(Payload::Timer(recorded));
         let setter = self.replay.origins[index].setter?;
         let timers = self.actors[own].timers.clone();
-        let position = timers.iter().position(|timer| timer.1 == text).or_else(|| {
+        let position = timers.iter().position(|timer| timer.1 == content).or_else(|| {
             timers.iter().position(|it| it.2 == setter && self.label(Payload::Timer(it.0)) == label)
         })?;
         Some(self.actors[own].timers.remove(position).0)
@@ -304,11 +303,11 @@ impl Stage {
         match effect {
             Effect::Send(to, message) => self.mail.entry(index).or_default().push((to, message)),
             Effect::SetTimer(_, timer) | Effect::CancelTimer(timer) => {
-                let text = self.text(Payload::Timer(timer));
+                let content = self.content(Payload::Timer(timer));
                 let timers = &mut self.actors[own].timers;
-                timers.retain(|armed| armed.1 != text);
+                timers.retain(|armed| armed.1 != content);
                 if matches!(effect, Effect::SetTimer(..)) {
-                    timers.push((timer, text, index));
+                    timers.push((timer, content, index));
                 }
             }
             Effect::Write(slot)

@@ -6,29 +6,31 @@
 
 use super::super::{Length, Story};
 use crate::{
-    base::text::source::EditedText,
-    causality::protocol::Method,
-    engine::observe::trace::Recording,
-    prelude::{
-        Ctx, Duration, Invariant, NoRecords, NoSteps, NodeId, NodeSpec, Protocol, Registry, Seed,
-        Time,
+    base::{
+        ids::{NodeId, Seed},
+        text::source::EditedText,
+        time::{Duration, Time},
     },
-    scenario::{load::load, slicing::Unsliced},
+    causality::protocol::Method,
+    engine::{
+        api::{
+            context::Ctx,
+            invariants::Invariant,
+            protocol::{NodeSpec, Protocol},
+            unused::{NoRecords, NoSteps},
+        },
+        observe::trace::Recording,
+        storage::disk::FileName,
+    },
+    scenario::{load::load, registry::Registry, slicing::Unsliced},
 };
 use serde::{Deserialize, Serialize};
-use std::{
-    fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
-};
 
 #[derive(Clone, Debug, Default, Deserialize)]
 struct Config {
     pings: u32,
-    /// Whether the copies of a state share a counter, as those of a wrapped library may.
-    shares_memory: bool,
+    /// Whether the node that stores the value also creates a file, which prevents a replay.
+    uses_file: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,23 +44,12 @@ enum Message {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Tick;
 
-#[derive(Clone, Default)]
-struct Counter(Arc<AtomicU32>);
-
-impl fmt::Debug for Counter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
 #[derive(Clone, Debug, Default, Serialize)]
 struct Teller {
     ticks: u32,
     requests: u32,
     value: u8,
     seen: u8,
-    #[serde(skip)]
-    stores: Counter,
 }
 
 impl Protocol for Teller {
@@ -87,7 +78,7 @@ impl Protocol for Teller {
 
     fn on_timer(&mut self, _: Tick, ctx: &mut Ctx<'_, Self>) {
         self.ticks += 1;
-        if ctx.now() < Time::ZERO + Duration::from_millis(20) * ctx.config().pings.into() {
+        if !is_due(ctx) {
             ctx.send(NodeId(1), Message::Ping);
             ctx.set_timer(Duration::from_millis(20), Tick);
         } else {
@@ -97,17 +88,18 @@ impl Protocol for Teller {
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_, Self>) {
         match message {
-            Message::Store(_) if ctx.config().shares_memory => {
-                _ = self.stores.0.fetch_add(7, Relaxed)
+            Message::Store(value) => {
+                self.value = value;
+                if ctx.config().uses_file {
+                    ctx.create_file(FileName::only("value"));
+                }
             }
-            Message::Store(value) => self.value = value,
             Message::Ping => self.requests += 1,
             Message::Ask => {
                 self.requests += 1;
-                ctx.send(
-                    from,
-                    Message::Value(self.value.max(self.stores.0.load(Relaxed).min(7) as u8)),
-                );
+                if is_due(ctx) {
+                    ctx.send(from, Message::Value(self.value));
+                }
             }
             Message::Value(value) => self.seen = value,
         }
@@ -118,11 +110,15 @@ impl Protocol for Teller {
     }
 }
 
-fn story(pings: u32, shares_memory: bool) -> Story {
+fn is_due(ctx: &mut Ctx<'_, Teller>) -> bool {
+    Time::ZERO + Duration::from_millis(20 * u64::from(ctx.config().pings)) <= ctx.now()
+}
+
+fn story(pings: u32, uses_file: bool) -> Story {
     let text = format!(
         r#"Scenario(
             title: "A value is told long after it was stored",
-            protocol: Teller(pings: {pings}, shares_memory: {shares_memory}),
+            protocol: Teller(pings: {pings}, uses_file: {uses_file}),
             run: (for: "10s"),
         )"#
     );
@@ -144,19 +140,19 @@ fn a_slice_has_the_step_whose_field_was_read_and_none_of_those_in_between() {
         [
             "n1 started: sent Store to n2",
             "n2 received Store(7) from n1: value 0 → 7",
-            "n3 handled its timer Tick: ticks 199 → 200; depended on its clock",
-            "n2 received Ask from n3: requests 199 → 200",
+            "n3 handled its timer Tick: ticks 199 → 200",
+            "n2 received Ask from n3: requests 199 → 200; depended on its clock",
             "n3 received Value(7) from n2: seen 0 → 7",
         ]
     );
 }
 
 #[test]
-fn a_state_whose_copies_share_memory_gets_its_causal_past_with_each_series_folded() {
+fn a_run_with_files_gets_its_causal_past_with_each_series_folded() {
     let story = story(200, true);
     let texts = texts(&story);
-    assert_eq!(story.method, Some(Method::CausalPast(Unsliced::ReplayDiffers)));
-    assert!(texts.contains(&"n2 received Store(7) from n1: stores 0 → 7"), "{texts:#?}");
+    assert_eq!(story.method, Some(Method::CausalPast(Unsliced::Files)));
+    assert!(texts.contains(&"n2 received Store(7) from n1: value 0 → 7"), "{texts:#?}");
     let pings = texts.iter().filter(|text| text.starts_with("n2 received Ping"));
     assert_eq!(pings.count(), 3, "{texts:#?}");
 }
