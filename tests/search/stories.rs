@@ -103,7 +103,7 @@ fn untold(run: &Run, story: &[Line]) -> Vec<String> {
             |text: &str| text.split([' ', ',']).next() == Some(&number.to_string());
         !story.iter().any(|line| {
             let is_call = line.text.starts_with(&format!("{} asked", call.client))
-                || line.text.contains("other requests");
+                || line.text.contains("the clients sent");
             let is_named = names.iter().any(|it| line.text.contains(it))
                 || line.text.split("for request #").skip(1).any(starts_with_number);
             is_call && line.covers(call.invoked_at) || is_named
@@ -116,7 +116,14 @@ fn untold(run: &Run, story: &[Line]) -> Vec<String> {
             TraceKind::Cut => "partition",
             _ => return false,
         };
-        !story.iter().any(|line| line.text.contains(word) && line.covers(entry.at))
+        // A fault of a disk is told when it takes effect.
+        let disk = format!("{}'s disk", run.catalog.endpoint(entry.who));
+        let is_effect = |line: &Line| {
+            entry.kind == TraceKind::Disturb
+                && line.text.contains(&disk)
+                && entry.at.as_nanos() / 1_000_000 <= line.at
+        };
+        !story.iter().any(|it| it.text.contains(word) && (it.covers(entry.at) || is_effect(it)))
     });
     calls.map(|call| format!("{call:?}")).chain(faults.map(|entry| format!("{entry:?}"))).collect()
 }

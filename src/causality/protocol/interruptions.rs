@@ -11,6 +11,7 @@
 use super::{
     ProtocolGraph,
     roots::CALLS_MAX,
+    subjects::Subject,
     turns::{Statement, omitted},
 };
 use crate::{
@@ -248,11 +249,16 @@ impl<'a> ProtocolGraph<'a> {
     /// those of the witness's subjects and of its slice count.
     pub(crate) fn lost_records(&self, crash: EventId) -> Vec<LostRecord> {
         let is_users = self.run.catalog.is_users || self.run.catalog.runs_program;
+        let inputs = self.sliced.into_iter().flat_map(|sliced| &sliced.turns);
+        let needed: Set<Subject> =
+            inputs.flat_map(|input| self.turns.subjects(*input)).copied().collect();
         let mut lost = self.run.details().lost_in(crash).to_vec();
         lost.retain(|record| {
+            let subjects = self.turns.subjects(record.written);
             let turn = self.turns.input(record.written);
             is_users
-                || self.concerns(self.turns.subjects(record.written))
+                || self.concerns(subjects)
+                || subjects.iter().any(|subject| subject.is_request() && needed.contains(subject))
                 || turn.is_some_and(|it| self.sliced.is_ok_and(|sliced| sliced.needs(it.event)))
         });
         lost

@@ -141,7 +141,7 @@ impl Performer<'_> {
             }
             Effect::SetTimer(Delay::Exactly(delay) | Delay::Between(_, delay), timer) => {
                 let mut timer = armed(self.core, timer, self.turn);
-                timer.due = timer.due + delay;
+                timer.due += delay;
                 self.node.cancel_timer(timer.digest);
                 self.node.timers.push(timer);
             }

@@ -18,7 +18,10 @@ use super::{
 use crate::{
     engine::{
         faults::FaultClass,
-        storage::{effects::DiskEffect, outcome::FileChange},
+        storage::{
+            effects::DiskEffect,
+            outcome::{FileChange, WriteName},
+        },
     },
     report::{prelude::*, text::plural},
     scenario::run::RuleReport,
@@ -106,7 +109,7 @@ fn failed_sync(run: &Run, effect: &DiskEffect, data: Option<String>) -> String {
 fn withheld(run: &Run, effects: &[&DiskEffect]) -> Option<String> {
     let mut writes: Vec<&FileChange> = effects.iter().flat_map(|it| &it.withheld).collect();
     // A seal or a page says little beside the records.
-    let is_record = |write: &&FileChange| name_of(write).and_then(|name| name.record()).is_some();
+    let is_record = |write: &&FileChange| name_of(write).and_then(WriteName::record).is_some();
     if writes.iter().any(is_record) {
         writes.retain(is_record);
     }

@@ -117,7 +117,9 @@ impl<'a> ProtocolSlice<'a> {
             Vertex::Forgotten(signal) => told(self.forgotten_step(graph.statement(signal))?),
             Vertex::Unsynced(signal) => told(self.unsynced_step(graph.statement(signal))?),
             Vertex::Citation(index) => told(self.cited_step(&graph.witness.citations[index])),
-            Vertex::Record(event) => told(self.record_step(graph.entry(event))).in_form(Form::Act),
+            Vertex::Record(event) => told(self.record_step(graph.entry(event)))
+                .in_form(Form::Act)
+                .alone_if(self.is_required(path)),
             Vertex::Timer(event) => self.timer(path, graph.entry(event))?,
             Vertex::Turn(event) => self.turn(path, graph.entry(event))?,
             Vertex::Omitted(event) => {
@@ -292,11 +294,13 @@ impl<'a> ProtocolSlice<'a> {
         }
 
         let turns = [receipt.cause, receipt.event].into_iter();
-        let mut told =
-            turns.flat_map(|it| graph.turns.steps(it)).filter(|it| self.slice.contains(**it));
+        let steps = turns.flat_map(|it| graph.turns.steps(it));
+        let mut told = steps.filter(|step| self.may_imply(**step, path));
         // A decision of either node is understood only with the message.
         let is_deciding = told.clone().any(|step| matches!(step, Vertex::Note(_)));
-        let is_answered = self.outputs(receipt.event).iter().any(|reply| reply.who == receipt.peer);
+        let is_answered = self.outputs(receipt.event).iter().any(|reply| {
+            reply.who == receipt.peer && self.may_imply(Vertex::Message(reply.event), path)
+        });
         let is_implied = !is_own
             || !is_deciding
                 && (is_answered
@@ -313,6 +317,13 @@ impl<'a> ProtocolSlice<'a> {
         let text = form.sentence(run, std::slice::from_ref(&mark));
         let step = Step::new(node_at(run, receipt.peer), &text, mark).in_event(end.event);
         Some(Candidate::on(path, step).in_form(form).implied_if(is_implied))
+    }
+
+    /// Returns whether the slice has a step, and that may stand for the message of a path. One that only
+    /// an experiment has added displaces no message that the graph has found.
+    fn may_imply(&self, step: Vertex, message: &Path) -> bool {
+        let is_addition = |path: &Path| path.edge.kind == EdgeKind::Needed;
+        self.slice.vertices.get(&step).is_some_and(|own| !is_addition(own) || is_addition(message))
     }
 
     /// Returns a clause about what the receiver of a duplicate did with it, or nothing.

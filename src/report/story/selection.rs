@@ -192,7 +192,7 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
         let step = &candidate.step;
         let first = if step.is_lasting_fault() {
             open.clear();
-            folded.last_mut().filter(|last| last.step.text == step.text)
+            folded.last_mut().filter(|last| last.step.text == step.text && !candidate.is_alone)
         } else if step.kind == StepKind::Evidence || candidate.is_alone {
             None
         } else {
@@ -274,6 +274,7 @@ fn without_duplicates(candidates: Vec<Candidate>) -> Vec<Candidate> {
         let sharing = candidate.vertices.iter().filter_map(|vertex| owners.get(vertex));
         if let Some(owner) = sharing.flatten().copied().find(is_same) {
             distinct[owner].need = distinct[owner].need.max(candidate.need);
+            distinct[owner].is_alone |= candidate.is_alone;
             continue;
         }
         for vertex in &candidate.vertices {

@@ -87,7 +87,8 @@ pub(super) fn add_steps(
         told.extend(recovered_changes(run, &crashes, horizon, &told));
         told.extend(last_disk_faults(wording, horizon));
     }
-    offered.extend(told.into_iter().map(Candidate::required));
+    // The order of these steps is what a crash depends on, so none joins an earlier one.
+    offered.extend(told.into_iter().map(|step| step.required().alone_if(true)));
     main
 }
 

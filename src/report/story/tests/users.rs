@@ -78,11 +78,11 @@ impl Protocol for Teller {
 
     fn on_timer(&mut self, _: Tick, ctx: &mut Ctx<'_, Self>) {
         self.ticks += 1;
-        if !is_due(ctx) {
+        if is_due(ctx) {
+            ctx.send(NodeId(1), Message::Ask);
+        } else {
             ctx.send(NodeId(1), Message::Ping);
             ctx.set_timer(Duration::from_millis(20), Tick);
-        } else {
-            ctx.send(NodeId(1), Message::Ask);
         }
     }
 
