@@ -81,7 +81,7 @@ fn the_diagram_of_a_failure_shows_how_an_event_reached_the_broker() {
 #[test]
 fn no_response_is_added_to_a_diagram_without_its_request() {
     let rows = report("no_request", "presets/stripe", &[]).rows;
-    assert_contains(&rows, &["provider,server2,Response"]);
+    assert_in_order(&rows, &["server2,database,Execute(reserve", "database,server2,Done("]);
     assert!(!rows.contains("Found("), "{rows}");
 }
 
