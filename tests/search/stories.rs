@@ -88,6 +88,10 @@ fn is_in_trace(run: &Run, line: &Line) -> bool {
     let is_id =
         |word: &&str| word.strip_prefix(['t', 'o']).is_some_and(|it| it.parse::<u32>().is_ok());
     match line.words().find(is_id).filter(|_| names_subject && !line.text.contains("restarted")) {
+        // The trace calls a request `o3` even if it begins the transaction `t3`.
+        Some(subject) if line.text.contains("received the request") => {
+            texts.contains(&subject.replace('t', "o"))
+        }
         Some(subject) => texts.iter().any(|text| text.contains(subject)),
         // A step that never came stands at the end, and a lasting delay at the start.
         None => !texts.is_empty() || [0, millis(run.end.end)].contains(&line.at),

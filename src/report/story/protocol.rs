@@ -111,7 +111,14 @@ impl<'a> ProtocolSlice<'a> {
                 self.with_request(self.message(path, graph.entry(event))?, graph.entry(event))
             }
             Vertex::InFlight(receipt, act) => {
-                told(self.in_flight_step(graph.entry(receipt), graph.entry(act))).in_form(Form::Act)
+                let receipt = graph.entry(receipt);
+                let step = told(self.in_flight_step(receipt, graph.entry(act))).in_form(Form::Act);
+                let mut candidate = self.with_request(step, receipt);
+                // The step has no arrow, so its request gets none either.
+                if let Some(request) = &mut candidate.request {
+                    request.arrow = None;
+                }
+                candidate
             }
             Vertex::Fact(signal) => self.fact(path, graph.statement(signal)),
             Vertex::Forgotten(signal) => told(self.forgotten_step(graph.statement(signal))?),

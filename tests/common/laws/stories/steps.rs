@@ -13,7 +13,7 @@ const RESPONSES: [(&str, &[&str]); 12] = [
     ("State", &["Query"]),
     ("Stored", &["Store"]),
     ("Did", &["Do"]),
-    ("Refused", &["Do", "Commit"]),
+    ("Refused", &["Do", "Commit", "Begin"]),
     ("Undid", &["Undo"]),
     ("Promise", &["Prepare"]),
     ("Accepted", &["Accept"]),
@@ -168,7 +168,10 @@ pub(super) fn missing_requests(story: &[String]) -> Vec<String> {
             true => words.next(),
             false => words.skip_while(|word| !["sent", "received"].contains(word)).nth(1),
         };
-        if let Some((response, requests)) = RESPONSES.iter().find(|(it, _)| Some(*it) == message)
+        // In `Locking`, `End` releases a lock, and answers nothing.
+        if !sentence.ends_with(" to locks")
+            && let Some((response, requests)) =
+                RESPONSES.iter().find(|(it, _)| Some(*it) == message)
             && !so_far.iter().any(|step| requests.iter().any(|request| has_word(step, request)))
         {
             missing.push(format!("request: that of {response}"));
