@@ -1,4 +1,4 @@
-//! Evaluates a protocol's [`Invariant`](super::api::invariants::Invariant)s.
+//! Evaluates a protocol's [`Invariant`]s.
 //!
 //! ```text
 //!   handlers, effects, crashes ──`visibility`──▶ changes of what invariants see
