@@ -172,7 +172,9 @@ impl Plan {
         let check = self.checks.iter().find(|check| check.covers(property) && check.is_listed());
         let check = check.filter(|check| check.name != invariants::ENTRY.name)?;
         let entry = CheckEntry { ..check.entry };
-        let (text, node, catalog) = (self.text.clone(), check.node.clone(), self.catalog.clone());
+        let text = self.text.clone();
+        let node = check.node.clone();
+        let catalog = self.catalog.clone();
         Some(Arc::new(move || listed_checker(&entry, &text, &node, &catalog)))
     }
 

@@ -211,8 +211,8 @@ impl Performer<'_> {
     }
 
     fn push(&mut self, slot: RecordSlot, is_stated: bool) {
-        let (turn, position) = (self.turn, self.records);
-        self.node.log.push(LoggedRecord { slot, turn, position, is_stated });
+        let position = self.records;
+        self.node.log.push(LoggedRecord { slot, turn: self.turn, position, is_stated });
         self.records += 1;
     }
 }

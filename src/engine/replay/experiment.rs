@@ -228,10 +228,11 @@ impl Replay {
     fn counterpart(&self, link: Link, output: &Output) -> Option<Sent> {
         let recorded = &self.outputs[link.turn].sends;
         let own = recorded[link.position];
-        let is_alike = |other: &&Sent| (other.to, other.label) == (own.to, own.label);
-        let nth = recorded[..link.position].iter().filter(is_alike).count();
-        let mut alike = output.sends.iter().filter(is_alike);
-        alike.clone().find(|other| other.digest == own.digest).or_else(|| alike.nth(nth)).copied()
+        let is_candidate = |other: &&Sent| (other.to, other.label) == (own.to, own.label);
+        let nth = recorded[..link.position].iter().filter(is_candidate).count();
+        let mut candidates = output.sends.iter().filter(is_candidate);
+        let equal = candidates.clone().find(|other| other.digest == own.digest);
+        equal.or_else(|| candidates.nth(nth)).copied()
     }
 
     /// Delivers a message of a turn and those that it causes. Their signals join those of that turn.
@@ -312,7 +313,8 @@ impl Replay {
         mut input: Input,
         time: Option<Time>,
     ) -> Option<Output> {
-        let (turn, origin) = (&self.turns[index], &self.origins[index]);
+        let turn = &self.turns[index];
+        let origin = &self.origins[index];
         let id = turn.node;
         let core = self.handlers.core();
         core.restore_surroundings(turn);

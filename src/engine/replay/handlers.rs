@@ -50,7 +50,9 @@ impl ReplaySource {
         let setup = Arc::clone(&world.core.original_setup);
         let catalog = Arc::clone(&world.core.catalog);
         Self(Some(Arc::new(move || {
-            let (config, setup, catalog) = (config.clone(), setup.clone(), catalog.clone());
+            let config = config.clone();
+            let setup = setup.clone();
+            let catalog = catalog.clone();
             let mut world = World::<P>::with_slots(config, setup, catalog, SlotPolicy::Retained);
             // Only experiments evaluate the invariants.
             world.core.payloads.monitor = None;

@@ -143,7 +143,7 @@ impl Core {
             runtime.deferred.clear();
             runtime.deferred_writes = 0;
         }
-        // Each replay decides anew which facts are repetitions.
+        // Otherwise the observer would drop the replayed facts as duplicates of the run's.
         self.observer.forget_emissions();
         *self.inputs.replace(Box::default()).expect("the inputs are being logged")
     }

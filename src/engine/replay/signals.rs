@@ -122,7 +122,8 @@ impl Replay {
             while let Some(earlier) = outer.next_if(|it| it.position <= index) {
                 signals.push(self.signal_in(start, outcome, earlier));
             }
-            let (at, event) = (self.turns[index].at, self.turns[index].event);
+            let at = self.turns[index].at;
+            let event = self.turns[index].event;
             let output = self.output_in(start, outcome, index).expect("the turn was taken");
             for (key, batch) in &output.signals {
                 if key.is_none_or(|key| keys.insert(key)) {

@@ -53,7 +53,8 @@ pub(super) fn of(run: &Run, spans: &RunSpans) -> Vec<Fault> {
         one.subject.node == next.subject.node && one.until == Some(next.since)
     });
     for outage in outages {
-        let (node, since) = (outage[0].subject.node, outage[0].since);
+        let node = outage[0].subject.node;
+        let since = outage[0].since;
         let until = outage[outage.len() - 1].until;
         let what = format!("{} down", node_name(run, node));
         let mut fault = period(what, since, until, Scope::Node(node));

@@ -5,7 +5,7 @@
 //!              ──merge equal steps of several nodes──▶ lines
 //! ```
 //!
-//! A story is complete first, and short second. So only context competes for room: the further a step
+//! A story is complete first, and short second. So only context is ever dropped: the further a step
 //! is from the witness, the shorter the story must be to have room for it.
 
 use super::{

@@ -228,7 +228,8 @@ fn decision(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
 /// Tells the last failed syncs, and the last other fault of a disk.
 fn last_disk_faults(wording: &Wording<'_>, horizon: EventId) -> Vec<Candidate> {
     let run = wording.run;
-    let (mut failures, mut others) = (Vec::new(), Vec::new());
+    let mut failures = Vec::new();
+    let mut others = Vec::new();
     for (vertex, fault) in wording.faults.lasting().rev() {
         if fault.kind != FaultKind::Disk || horizon < fault.entry.event {
             continue;

@@ -163,8 +163,8 @@ impl Search {
         let mut timed = Vec::new();
         for &index in kept.iter().skip(self.replay.started()) {
             let turn = &self.replay.turns()[index];
-            let (at, first) = (turn.at, *first_times.or_insert_with(turn.node, || turn.at));
-            if first < at
+            let first = *first_times.or_insert_with(turn.node, || turn.at);
+            if first < turn.at
                 && self.replay.work < work_max
                 && !self.is_violated(0, kept, Some(Change::Time(index, first)))
             {

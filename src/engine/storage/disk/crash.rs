@@ -269,7 +269,8 @@ impl Disk {
 
 /// Returns whether a write touches a sector, and these bytes of that sector have its data.
 fn is_in_version(write: &UnsyncedWrite, sector: u32, bytes: &[u8]) -> bool {
-    let (range, start) = (write.range(), sector * SECTOR_BYTES as u32);
+    let range = write.range();
+    let start = sector * SECTOR_BYTES as u32;
     let shared = range.start.max(start)..range.end.min(start.saturating_add(SECTOR_BYTES as u32));
     let within = |origin: u32| (shared.start - origin) as usize..(shared.end - origin) as usize;
     !shared.is_empty() && bytes.get(within(start)) == write.data().get(within(range.start))

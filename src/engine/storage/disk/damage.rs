@@ -57,7 +57,8 @@ impl Disk {
         let Some(File { unsynced, .. }) = self.files.get(&file) else { return Vec::new() };
         let mut changes = Vec::new();
         for write in &unsynced.writes[unsynced.faked..][..unsynced.in_flight] {
-            let (file, range) = (write.name, write.range());
+            let file = write.name;
+            let range = write.range();
             if !range.is_empty() && !write.has_failed {
                 let name = namer.and_then(|namer| namer(file, range.start, write.data()));
                 changes.push(FileChange::Write { file, range, name });
