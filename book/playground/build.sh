@@ -44,17 +44,17 @@ play=$site/play
 mkdir -p "$play/report"
 cp -R src/playground/page/. "$play"
 cp book/playground/{backend,module,worker}.js "$play"
-rustc --edition 2024 book/playground/trim.rs -o "$TARGET_DIR/trim"
-module=$TARGET_DIR/$TARGET/release/splitbrain_playground.wasm
+trim=$TARGET_DIR/trim
+rustc --edition 2024 -O book/playground/trim.rs -o "$trim"
+module=$play/splitbrain.wasm
+"$trim" <"$TARGET_DIR/$TARGET/release/splitbrain_playground.wasm" >"$module"
 if command -v wasm-opt >/dev/null; then
-    "$TARGET_DIR/trim" --keep-names <"$module" >"$play/splitbrain.wasm"
-    # In the order of their names, the copies of a generic function fall within gzip's window.
     # The features are those that Rust enables for the target.
-    wasm-opt -O1 --merge-similar-functions --reorder-functions-by-name \
-        --enable-{bulk-memory,multivalue,mutable-globals,nontrapping-float-to-int} \
-        --enable-{reference-types,sign-ext} "$play/splitbrain.wasm" -o "$play/splitbrain.wasm"
-else
-    "$TARGET_DIR/trim" <"$module" >"$play/splitbrain.wasm"
+    features=(--enable-{bulk-memory,multivalue,mutable-globals,nontrapping-float-to-int}
+        --enable-{reference-types,sign-ext})
+    wasm-opt -O1 --merge-similar-functions "${features[@]}" "$module" -o "$module"
+    "$trim" --name-by-order <"$module" >"$TARGET_DIR/named.wasm"
+    wasm-opt --reorder-functions-by-name "${features[@]}" "$TARGET_DIR/named.wasm" -o "$module"
 fi
 cp src/report/page/{page,parts,waterfall}.css "$play/report"
 viewer_module >"$play/report/viewer.js"
