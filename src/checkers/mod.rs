@@ -69,7 +69,7 @@ use crate::{
         sim::runner::{Catalog, RunSummary},
     },
 };
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 #[doc(hidden)]
 #[deprecated]
@@ -388,6 +388,14 @@ pub const SETTINGS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<services::end_to_end::Settings>("EndToEnd"),
     rules::SETTINGS,
 ];
+
+/// Returns whether a built-in check has a property.
+pub(crate) fn is_built_in(property: &str) -> bool {
+    static PROPERTIES: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        all().iter().flat_map(|check| check.properties).map(|one| one.name).collect()
+    });
+    PROPERTIES.contains(&property)
+}
 
 /// Returns the built-in checks.
 pub fn all() -> Vec<CheckEntry> {

@@ -41,9 +41,11 @@ use inputs::{Input, InputLog, Turn};
 use node::Losses;
 use signals::OuterSignal;
 
-/// The number of turns from one snapshot of the nodes to the next. A snapshot shares the state of a
-/// node until that changes, so more of them would mean more copies.
-const SNAPSHOT_INTERVAL: usize = 16;
+/// The least number of turns from one snapshot of the nodes to the next. A snapshot shares the state of
+/// a node until that changes, so more of them would mean more copies.
+const SNAPSHOT_INTERVAL_MIN: usize = 16;
+/// Bounds the memory of a long run with large states.
+const SNAPSHOTS_MAX: usize = 256;
 
 /// Why the handlers of a run cannot be replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,8 +90,10 @@ pub(crate) struct Replay {
     started: usize,
     origins: Vec<Origin>,
     outputs: Vec<Output>,
-    /// The nodes before every `SNAPSHOT_INTERVAL`th turn.
+    /// The nodes before the first turn, and after each `snapshot_interval` of turns.
     snapshots: Vec<Cluster>,
+    /// The signals of the run, up to the last event.
+    recorded_signals: Vec<Signal>,
     outer_signals: Vec<OuterSignal>,
     /// The invariant that experiments evaluate.
     invariant: Option<&'static str>,
@@ -114,7 +118,7 @@ impl Replay {
     pub(crate) fn of(source: &ReplaySource, extent: Extent) -> Result<Self, Obstacle> {
         not_in_playground();
         let mut handlers = source.handlers().ok_or(Obstacle::Differs)?;
-        let (log, signals) = log_turns(handlers.as_mut(), extent)?;
+        let (log, mut signals) = log_turns(handlers.as_mut(), extent)?;
         let InputLog { turns, sent, started, .. } = log;
         let mut replay = Self {
             extent: handlers.core().payloads.slot_counts(),
@@ -125,20 +129,28 @@ impl Replay {
             origins: Vec::new(),
             outputs: Vec::new(),
             snapshots: Vec::new(),
+            recorded_signals: Vec::new(),
             outer_signals: Vec::new(),
             invariant: extent.invariant,
             work: 0,
         };
         quietly(|| replay.replay_all(&signals)).unwrap_or(Err(Obstacle::Differs))?;
         replay.extent = replay.handlers.core().payloads.slot_counts();
-        replay.outer_signals = replay.outer_signals(&signals, extent.until);
+        let (until, last) = extent.until;
+        signals.retain(|signal| signal.at < until || signal.event <= last);
+        replay.outer_signals = replay.outer_signals(&signals);
+        replay.recorded_signals = signals;
         Ok(replay)
+    }
+
+    fn snapshot_interval(&self) -> usize {
+        self.turns.len().div_ceil(SNAPSHOTS_MAX).max(SNAPSHOT_INTERVAL_MIN)
     }
 
     fn replay_all(&mut self, signals: &[Signal]) -> Result<(), Obstacle> {
         let mut cluster = self.initial_cluster();
         for index in 0..self.turns.len() {
-            if index % SNAPSHOT_INTERVAL == 0 {
+            if index % self.snapshot_interval() == 0 {
                 self.snapshots.push(cluster.clone());
             }
             let origin = self.origin_of(index, &cluster, signals).ok_or(Obstacle::Differs)?;
@@ -220,6 +232,10 @@ impl Replay {
 
     pub(crate) fn turns(&self) -> &[Turn] {
         &self.turns
+    }
+
+    pub(crate) fn recorded_signals(&self) -> &[Signal] {
+        &self.recorded_signals
     }
 
     /// Returns the number of turns until every node has started. Each experiment must have these.

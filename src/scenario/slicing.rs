@@ -24,14 +24,15 @@ use crate::{
     checkers::{FindingKind, Witness},
     engine::{
         api::declarations::Attachment,
+        events::operations::OpOutcome,
         observe::trace::TraceKind,
         replay::{Extent, Obstacle, Replay, handlers::ReplaySource},
-        sim::progress::is_hang,
+        sim::progress::{as_experiments, is_hang},
     },
     scenario::prelude::*,
 };
 use goal::Goal;
-use search::Search;
+use search::{Needed, Search};
 use std::{
     panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
@@ -40,8 +41,15 @@ use std::{
 /// The number of turns before a violation beyond which the first replay alone would take too long.
 const TURNS_MAX: usize = 50_000;
 
+/// Is set if the user has turned the experiments off, for the whole process.
+static IS_DISABLED: OnceLock<()> = OnceLock::new();
+
+pub(crate) fn disable_experiments() {
+    _ = IS_DISABLED.set(());
+}
+
 /// What experiments have shown about a violation. A turn is identified by the event of its input.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Sliced {
     /// The handlers and crashes that suffice for the violation, in order, with the first boots.
     pub(crate) turns: Vec<EventId>,
@@ -50,6 +58,8 @@ pub(crate) struct Sliced {
     pub(crate) timed: Vec<EventId>,
     /// The turns that would have prevented it if they had taken a step that the scenario omits.
     pub(crate) harmful_skips: Vec<EventId>,
+    /// Whether the search has given up, so that only the latest of the turns are known.
+    is_partial: bool,
 }
 
 impl Sliced {
@@ -68,13 +78,14 @@ pub(crate) enum Unsliced {
     System,
     Program,
     Files,
-    /// The property is about the run's end, or about a deadline.
+    /// The property is about the run's end, a deadline or a response that never came.
     End,
     TooLong,
     /// The replay of all turns does not give the violation.
     ReplayDiffers,
     /// The run is not recorded in full, or its simulation offers no replay.
     NoReplay,
+    Disabled,
 }
 
 impl Unsliced {
@@ -87,6 +98,7 @@ impl Unsliced {
             Self::TooLong => "too_long",
             Self::ReplayDiffers => "replay_differs",
             Self::NoReplay => "no_replay",
+            Self::Disabled => "disabled",
         }
     }
 }
@@ -135,6 +147,16 @@ pub(super) fn prepare(
 impl Run {
     /// Returns the slice of a violated property. The first call makes the experiments.
     pub(crate) fn sliced(&self, property: &str) -> Result<&Sliced, Unsliced> {
+        let sliced = self.experiment_on(property)?;
+        if sliced.is_partial { Err(Unsliced::TooLong) } else { Ok(sliced) }
+    }
+
+    /// Returns the end of the slice of a violation for which the search was too long.
+    pub(crate) fn partial_slice(&self, property: &str) -> Option<&Sliced> {
+        self.experiment_on(property).ok().filter(|sliced| sliced.is_partial)
+    }
+
+    fn experiment_on(&self, property: &str) -> Result<&Sliced, Unsliced> {
         if self.catalog.is_system() {
             return Err(Unsliced::System);
         }
@@ -147,11 +169,16 @@ impl Run {
         if self.entries.iter().any(|entry| entry.kind == TraceKind::FileWrite) {
             return Err(Unsliced::Files);
         }
+        if IS_DISABLED.get().is_some() {
+            return Err(Unsliced::Disabled);
+        }
         let slicer = self.details().slicer.get::<AssertUnwindSafe<Slicer>>();
         let slicer = slicer.filter(|_| !cfg!(playground_module)).ok_or(Unsliced::NoReplay)?;
         let violation = slicer.violations.iter().find(|it| it.property == property);
         let violation = violation.ok_or(Unsliced::NoReplay)?;
-        let sliced = violation.sliced.get_or_init(|| slice(self, &slicer.source, violation));
+        let sliced = violation
+            .sliced
+            .get_or_init(|| as_experiments(self.seed, || slice(self, &slicer.source, violation)));
         sliced.as_ref().map_err(|reason| *reason)
     }
 }
@@ -166,6 +193,10 @@ fn slice(run: &Run, source: &ReplaySource, violation: &Violation) -> Result<Slic
         return Err(Unsliced::NoReplay);
     }
 
+    if is_proven_by_timeout(run, witness) {
+        return Err(Unsliced::End);
+    }
+
     let is_invariant = property != PANIC && violation.checker.is_none();
     let extent = Extent {
         seed: run.seed,
@@ -177,18 +208,37 @@ fn slice(run: &Run, source: &ReplaySource, violation: &Violation) -> Result<Slic
     let checker = violation.checker.as_ref().map(|new| new());
     let goal = Goal::of(run, (result, witness), checker, &mut replay)?;
     let mut search = Search::new(replay, goal);
-    let kept = search.needed_turns()?;
+    let kept = match search.needed_turns()? {
+        Needed::All(kept) => kept,
+        Needed::Latest(kept) => {
+            let turns = events_of(&search.replay, kept.iter());
+            return Ok(Sliced { turns, is_partial: true, ..Sliced::default() });
+        }
+    };
 
     let absences = [search.missing_messages(&kept), search.postponed_timeouts(&kept)].concat();
     let timed = search.timed_turns(&kept);
     let harmful_skips = search.harmful_skips(&kept);
-    let turns = search.replay.turns();
     Ok(Sliced {
-        turns: kept.iter().map(|turn| turns[*turn].event).collect(),
+        turns: events_of(&search.replay, kept.iter()),
         absences,
-        timed: timed.into_iter().map(|turn| turns[turn].event).collect(),
-        harmful_skips: harmful_skips.into_iter().map(|turn| turns[turn].event).collect(),
+        timed: events_of(&search.replay, timed.iter()),
+        harmful_skips: events_of(&search.replay, harmful_skips.iter()),
+        is_partial: false,
     })
+}
+
+/// Returns whether a witness ends with a request that got no response. Any omission would give that too.
+fn is_proven_by_timeout(run: &Run, witness: &Witness) -> bool {
+    let last = witness.citations.iter().max_by_key(|citation| citation.event);
+    let end = last.and_then(|it| run.entry(it.event)).filter(|it| it.kind == TraceKind::End);
+    let op = end.and_then(|end| run.operation(end));
+    let call = run.history.iter().find(|call| Some(call.op) == op);
+    call.is_some_and(|call| matches!(call.ending, Some((_, OpOutcome::Unknown))))
+}
+
+fn events_of<'a>(replay: &Replay, turns: impl Iterator<Item = &'a usize>) -> Vec<EventId> {
+    turns.map(|turn| replay.turns()[*turn].event).collect()
 }
 
 /// Returns the time and the id of the last event that a witness cites.

@@ -21,12 +21,12 @@ mod shape;
 
 use crate::{
     base::digest::hash_text,
-    checkers::{self, CheckResult, Verdict},
+    checkers::{CheckResult, Verdict, is_built_in},
     engine::{api::program::FAILURE_PREFIX, sim::runner::Catalog},
     scenario::run::LATER_PANIC,
 };
 use shape::normalize_clauses;
-use std::{fmt, str::FromStr, sync::LazyLock};
+use std::{fmt, str::FromStr};
 
 pub use shape::normalize_witness;
 
@@ -115,13 +115,6 @@ const HALF_MASK: u32 = 0xFFF;
 
 fn half_hash(text: &str) -> u32 {
     hash_text(text) as u32 & HALF_MASK
-}
-
-fn is_built_in(property: &str) -> bool {
-    static PROPERTIES: LazyLock<Vec<&str>> = LazyLock::new(|| {
-        checkers::all().iter().flat_map(|check| check.properties).map(|one| one.name).collect()
-    });
-    PROPERTIES.contains(&property)
 }
 
 impl fmt::Display for Fingerprint {

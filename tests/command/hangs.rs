@@ -127,6 +127,54 @@ impl Protocol for Greeter {
     }
 }
 
+/// Its alarm violates the invariant, and has the habit only if the earlier greeting is left out.
+#[derive(Clone, Debug, Default, Serialize)]
+struct Sleeper {
+    is_greeted: bool,
+    is_awake: bool,
+}
+
+impl Protocol for Sleeper {
+    const NAME: &'static str = "Sleeper";
+    type Config = Config;
+    type Message = Hello;
+    type Record = NoRecords;
+    type Timer = Hello;
+    type Step = NoSteps;
+
+    fn topology(_: &Config) -> Vec<NodeSpec> {
+        NodeSpec::numbered("n", 2, "peer")
+    }
+
+    fn new(_: &Config, _: NodeId) -> Self {
+        Self::default()
+    }
+
+    fn on_boot(&mut self, ctx: &mut Ctx<'_, Self>) {
+        match ctx.me() {
+            NodeId(0) => ctx.send(NodeId(1), Hello),
+            _ => ctx.set_timer(Duration::from_millis(500), Hello),
+        }
+    }
+
+    fn on_message(&mut self, _: NodeId, _: Hello, _: &mut Ctx<'_, Self>) {
+        self.is_greeted = true;
+    }
+
+    fn on_timer(&mut self, _: Hello, ctx: &mut Ctx<'_, Self>) {
+        if !self.is_greeted {
+            ctx.config().handler.indulge();
+        }
+        self.is_awake = true;
+    }
+
+    fn invariants() -> Vec<Invariant<Self>> {
+        vec![Invariant::always("asleep", |cluster: &Cluster<'_, Self>| {
+            cluster.nodes().all(|node| !node.is_awake)
+        })]
+    }
+}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct StoreSettings {
@@ -151,7 +199,10 @@ impl KeyValueEngine for Store {
 }
 
 fn registry() -> Registry {
-    Registry::built_in().with_protocol::<Greeter>().with_protocol::<KeyValue<Store>>()
+    Registry::built_in()
+        .with_protocol::<Greeter>()
+        .with_protocol::<Sleeper>()
+        .with_protocol::<KeyValue<Store>>()
 }
 
 #[test]
@@ -376,6 +427,26 @@ fn a_stack_overflow_prints_its_seed() {
         assert!(code.is_none() && text.contains("stuck@7: seed 7: stack overflow"), "{text}");
         let (_, text) = folder.run("run stuck.ron@7");
         assert!(text.contains(place) && text.contains("has overflowed its stack"), "{text}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn an_experiment_that_does_not_return_is_no_failure_of_the_run_and_can_be_turned_off() {
+    for (habit, expected) in [("Blocks", Some(3)), ("Recurses", None)] {
+        let scenario = format!(
+            r#"Scenario(title: "t", protocol: Sleeper(handler: {habit}), run: (for: "1s"),
+                expect: Violates("asleep"))"#
+        );
+        let folder = Folder::new(&format!("experiment{habit}"), &scenario);
+        let line = format!("run stuck.ron@7 {LIMIT}");
+        let (code, text) = folder.run(&line);
+        assert!(code == expected && text.contains("an experiment for the story"), "{text}");
+        assert!(text.contains("set SPLITBRAIN_EXPERIMENTS=0"), "{text}");
+
+        let output = folder.command(&line).env("SPLITBRAIN_EXPERIMENTS", "0").output().unwrap();
+        let (code, text) = flattened(&output);
+        assert!(code == Some(0) && text.contains("is greeted false → true"), "{text}");
     }
 }
 

@@ -30,6 +30,7 @@ use crate::{
     base::{ids::Seed, time},
     cli::exit::Code,
     engine::sim::progress::{self, Author, HANG_PREFIX, INTERNAL_HANG_PREFIX, Position, Pulse},
+    scenario::slicing::disable_experiments,
 };
 use std::{
     cell::RefCell,
@@ -49,6 +50,10 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A longer gap between two samples means that the process was suspended, as by a debugger.
 const SAMPLE_GAP_MAX: Duration = Duration::from_secs(2);
 
+/// The help for an experiment that hangs or overflows its stack.
+pub(crate) const EXPERIMENT_HELP: &str = "experiments call handlers in states that the run did not \
+                                          have; set SPLITBRAIN_EXPERIMENTS=0 to do without them";
+
 /// Code that has not returned.
 #[derive(Clone, Debug)]
 pub(crate) struct Hang {
@@ -65,6 +70,7 @@ impl Hang {
     pub(crate) fn message(&self) -> String {
         let prefix = match self.author {
             _ if self.is_cut_short => "interrupted: ",
+            Author::User if self.position.is_in_experiment => "",
             Author::User => HANG_PREFIX,
             Author::Splitbrain => INTERNAL_HANG_PREFIX,
         };
@@ -74,6 +80,7 @@ impl Hang {
     pub(crate) fn code(&self) -> Code {
         match self.author {
             _ if self.is_cut_short => Code::Interrupted,
+            Author::User if self.position.is_in_experiment => Code::Inconclusive,
             Author::User => Code::NotAsExpected,
             Author::Splitbrain => Code::OurBug,
         }
@@ -119,6 +126,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Watchdog {
     pub(crate) fn new(limit: Option<time::Duration>, has_detailed_workers: bool) -> Arc<Self> {
         install_fault_handler();
+        if std::env::var_os("SPLITBRAIN_EXPERIMENTS").is_some_and(|value| value == "0") {
+            disable_experiments();
+        }
         let threads = Mutex::default();
         Arc::new(Self { limit, has_detailed_workers, threads, reporter: Mutex::default() })
     }

@@ -5,7 +5,7 @@
 
 use super::{Failure, ScenarioSource, Sweep, SweepError};
 use crate::{
-    cli::support::watchdog::{Hang, Watchdog},
+    cli::support::watchdog::{EXPERIMENT_HELP, Hang, Watchdog},
     scenario::load::Override,
     search::{fingerprint::PANIC, summary::run_command},
 };
@@ -57,6 +57,11 @@ impl Sweep<'_> {
 
     /// `sets` are the overrides of the scenario that hangs.
     fn describe_hang(&self, hang: &Hang, sets: &[Override]) -> SweepError {
+        if hang.position.is_in_experiment {
+            let summary =
+                format!("{}: {}\nhelp      {EXPERIMENT_HELP}\n", hang.address(), hang.message());
+            return SweepError { summary, failures: Vec::new() };
+        }
         let help = "help      if that code is only slow, raise `.handler_timeout(…)`\n";
         let Some(seed) = hang.seed.map(|seed| seed.0) else {
             let summary = format!("{}: while loading, {}\n{help}", self.name(), hang.message());

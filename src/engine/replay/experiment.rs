@@ -5,11 +5,12 @@
 //!           as recorded   ▲ start: only the kept ones, each with what its sender now produces
 //! ```
 //!
-//! An experiment is impossible if a kept turn has no input: its sender no longer sends such a message, its
-//! timer is not set, or its node is down.
+//! A kept turn may have no input: its sender no longer sends such a message, its timer is not set, or its
+//! node is down. That makes an experiment impossible, unless it has a [`Change`]: the turn is then one of
+//! the things that the change has prevented, and the others go on.
 
 use super::{
-    Link, Replay, SNAPSHOT_INTERVAL,
+    Link, Replay,
     effects::{Output, Sent, armed, recovery_signals},
     fields::Fields,
     inputs::Input,
@@ -125,7 +126,8 @@ impl Replay {
         }
     }
 
-    /// Returns `None` if the experiment is impossible, or panics before its last turn.
+    /// Returns `None` if the experiment is impossible, panics before its last turn, or makes an assumption
+    /// false.
     pub(crate) fn run(&mut self, experiment: &Experiment<'_>) -> Option<Outcome> {
         let _section = Section::of(&self.handlers.core().catalog);
         let setup = Arc::clone(&self.handlers.core().setup);
@@ -153,7 +155,14 @@ impl Replay {
                 fired = self.fire_overdue_timer(&mut cluster, index, node, label)?.signals;
             }
             let node = self.turns[index].node;
-            let input = self.input_in(experiment.start, &outcome, index)?;
+            let input = self.input_in(experiment.start, &outcome, index);
+            let Some(input) = input.filter(|_| self.is_ready_for(&cluster, index)) else {
+                if experiment.change.is_none() {
+                    return None;
+                }
+                outcome.outputs.insert(index, Output { signals: fired, ..Output::default() });
+                continue;
+            };
             let earlier_fields = match latest_fields.remove(&node) {
                 _ if !experiment.lists_fields || matches!(input, Input::Crash) => None,
                 known => known.or_else(|| self.fields_of(cluster.node(node))),
@@ -171,10 +180,14 @@ impl Replay {
                 outcome.fields.insert(index, fields.changed_since(&earlier).collect());
                 latest_fields.insert(node, fields);
             }
+            // A message of a first boot waits until every node has started.
             if let Some(Change::Deliver(link)) = experiment.change
-                && link.turn == index
+                && index == link.turn.max(self.started.saturating_sub(1))
             {
-                outcome.added = self.deliver_at_once(&mut cluster, link, &mut output)?;
+                let sent =
+                    self.counterpart(link, outcome.outputs.get(&link.turn).unwrap_or(&output));
+                let first = sent.map(|sent| (self.turns[link.turn].node, sent));
+                outcome.added = self.deliver_at_once(&mut cluster, first, index, &mut output)?;
             }
             output.signals.splice(..0, fired);
             outcome.panic = output.panic.take();
@@ -195,9 +208,10 @@ impl Replay {
         if start == 0 {
             return Some(self.initial_cluster());
         }
-        let snapshot = (start / SNAPSHOT_INTERVAL).min(self.snapshots.len() - 1);
+        let interval = self.snapshot_interval();
+        let snapshot = (start / interval).min(self.snapshots.len() - 1);
         let mut cluster = self.snapshots[snapshot].clone();
-        for index in snapshot * SNAPSHOT_INTERVAL..start {
+        for index in snapshot * interval..start {
             self.take_turn(&mut cluster, index, self.turns[index].input, None)?;
         }
         Some(cluster)
@@ -223,6 +237,21 @@ impl Replay {
         Some(input)
     }
 
+    /// Returns whether a turn's node is in a state to take it.
+    fn is_ready_for(&mut self, cluster: &Cluster, index: usize) -> bool {
+        let turn = &self.turns[index];
+        let node = cluster.node(turn.node);
+        match turn.input {
+            Input::Crash => true,
+            _ if node.awaits_crash && !turn.is_cut => false,
+            Input::Boot => node.state.is_none(),
+            Input::Timer(timer) => self.origins[index].setter.is_some_and(|setter| {
+                node.position_of_timer(armed(self.handlers.core(), timer, setter)).is_some()
+            }),
+            Input::Message { .. } | Input::Request(_) => node.state.is_some(),
+        }
+    }
+
     /// Returns the message of an output that corresponds to a recorded one: an equal one, or else the one
     /// with the same receiver, type and position among such messages.
     fn counterpart(&self, link: Link, output: &Output) -> Option<Sent> {
@@ -235,14 +264,14 @@ impl Replay {
         equal.or_else(|| candidates.nth(nth)).copied()
     }
 
-    /// Delivers a message of a turn and those that it causes. Their signals join those of that turn.
+    /// Delivers a node's message after a turn, and those that it causes. Their signals join that turn's.
     fn deliver_at_once(
         &mut self,
         cluster: &mut Cluster,
-        link: Link,
+        first: Option<(NodeId, Sent)>,
+        turn: usize,
         output: &mut Output,
     ) -> Option<Vec<(NodeId, Output)>> {
-        let first = self.counterpart(link, output).map(|sent| (self.turns[link.turn].node, sent));
         let mut queue = VecDeque::from_iter(first);
         let mut all = Vec::new();
         for _ in 0..ADDED_TURNS_MAX {
@@ -258,7 +287,7 @@ impl Replay {
             queue.extend(added.sends.iter().map(|sent| (to, *sent)));
             output.signals.append(&mut added.signals);
             all.push((to, added));
-            self.check_invariant(cluster, to, link.turn)?;
+            self.check_invariant(cluster, to, turn)?;
         }
         Some(all)
     }
@@ -313,6 +342,9 @@ impl Replay {
         mut input: Input,
         time: Option<Time>,
     ) -> Option<Output> {
+        if !self.is_ready_for(cluster, index) {
+            return None;
+        }
         let turn = &self.turns[index];
         let origin = &self.origins[index];
         let id = turn.node;
@@ -320,9 +352,6 @@ impl Replay {
         core.restore_surroundings(turn);
         core.scheduler.set_time(time.unwrap_or(turn.at));
         let node = cluster.node_mut(id);
-        if node.awaits_crash && !turn.is_cut && !matches!(input, Input::Crash) {
-            return None;
-        }
 
         let mut signals = Vec::new();
         match &mut input {
@@ -332,7 +361,6 @@ impl Replay {
                 let signals = vec![(None, vec![SignalKind::Crashed(id)])];
                 return Some(Output { signals, ..Output::default() });
             }
-            Input::Boot if node.state.is_some() => return None,
             Input::Boot => {
                 node.crash(&origin.losses);
                 signals.push((None, recovery_signals(core, id, node)));

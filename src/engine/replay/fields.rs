@@ -12,11 +12,15 @@ use std::fmt::{self, Debug, Write};
 const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 const PRIME: u64 = 0x0100_0000_01b3;
 
+#[derive(Default)]
 pub(super) struct Fields {
     /// The hashes of each field's name, and of its whole text.
     digests: Vec<(u64, u64)>,
     /// The number of brackets that are open within the outermost braces. `None` before those.
     depth: Option<usize>,
+    /// Whether a string is open, and whether its last byte was a backslash.
+    is_in_string: bool,
+    is_escaped: bool,
     name: Option<u64>,
     hash: u64,
     pub(super) bytes: u64,
@@ -24,8 +28,7 @@ pub(super) struct Fields {
 
 impl Fields {
     pub(super) fn of(state: &dyn Debug) -> Self {
-        let mut fields =
-            Self { digests: Vec::new(), depth: None, name: None, hash: BASIS, bytes: 0 };
+        let mut fields = Self { hash: BASIS, ..Self::default() };
         _ = write!(fields, "{state:?}");
         fields.end_field();
         fields
@@ -48,6 +51,10 @@ impl Write for Fields {
         self.bytes += text.len() as u64;
         for byte in text.bytes() {
             match (byte, self.depth) {
+                _ if self.is_escaped => self.is_escaped = false,
+                (b'\\', _) if self.is_in_string => self.is_escaped = true,
+                (b'"', _) => self.is_in_string = !self.is_in_string,
+                _ if self.is_in_string => {}
                 (b'{', None) => {
                     self.end_field();
                     self.depth = Some(0);
@@ -87,5 +94,22 @@ mod tests {
         assert_eq!(appended, changed(&node(2, &[(1, 2)]), &node(2, &[(1, 3)])));
         assert_ne!(appended, changed(&node(1, &[]), &node(2, &[])));
         assert_eq!(changed(&node(1, &[(1, 2)]), &node(1, &[(1, 2)])), [0; 0]);
+    }
+
+    #[test]
+    fn brackets_and_commas_in_a_string_separate_no_fields() {
+        #[derive(Debug)]
+        #[expect(dead_code, reason = "only `Debug` reads the fields")]
+        struct Named {
+            name: &'static str,
+            term: u8,
+        }
+        let of_term = |name| {
+            let [before, after] = [1, 2].map(|term| Fields::of(&Named { name, term }));
+            after.changed_since(&before).collect::<Vec<_>>()
+        };
+        for name in ["(", "a, b: c", "\"[", "\\"] {
+            assert_eq!(of_term(name), of_term(""), "{name}");
+        }
     }
 }

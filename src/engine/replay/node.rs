@@ -56,13 +56,17 @@ impl Node {
         Some(armed.setter)
     }
 
-    /// Removes the timer that corresponds to a recorded one: an equal one, or one of its type and setter.
-    pub(super) fn take_timer(&mut self, recorded: ArmedTimer) -> Option<TimerSlot> {
+    /// Finds the timer that corresponds to a recorded one: an equal one, or one of its type and setter.
+    pub(super) fn position_of_timer(&self, recorded: ArmedTimer) -> Option<usize> {
         let equal = self.timers.iter().position(|armed| armed.digest == recorded.digest);
-        let index = equal.or_else(|| {
+        equal.or_else(|| {
             let mut timers = self.timers.iter();
             timers.position(|it| (it.label, it.setter) == (recorded.label, recorded.setter))
-        })?;
+        })
+    }
+
+    pub(super) fn take_timer(&mut self, recorded: ArmedTimer) -> Option<TimerSlot> {
+        let index = self.position_of_timer(recorded)?;
         Some(self.timers.remove(index).slot)
     }
 

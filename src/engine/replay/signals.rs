@@ -44,12 +44,8 @@ pub(super) struct OuterSignal {
 }
 
 impl Replay {
-    /// Selects the signals of clients and of faults, up to the time and the id of an event.
-    pub(super) fn outer_signals(
-        &self,
-        signals: &[Signal],
-        (until, last): (Time, EventId),
-    ) -> Vec<OuterSignal> {
+    /// Selects the signals of clients and of faults.
+    pub(super) fn outer_signals(&self, signals: &[Signal]) -> Vec<OuterSignal> {
         let mut receipts = Table::<OpId, Vec<usize>>::new();
         let mut answers = Table::<OpId, Vec<(usize, OpOutcome)>>::new();
         for (index, (turn, output)) in self.turns.iter().zip(&self.outputs).enumerate() {
@@ -66,7 +62,7 @@ impl Replay {
             signals.iter().filter(is_of_client).map(|signal| signal.event).collect();
 
         let mut outer: Vec<OuterSignal> = Vec::new();
-        for &signal in signals.iter().filter(|it| it.at < until || it.event <= last) {
+        for &signal in signals {
             let is_of_faults = matches!(signal.what, SignalKind::Disturbed | SignalKind::Healed);
             if !is_of_faults && !of_clients.contains(&signal.event) {
                 continue;

@@ -6,6 +6,7 @@
 //!
 //! Each test prints how many failures were not sliced, and why.
 
+mod absences;
 mod reenactment;
 mod users;
 

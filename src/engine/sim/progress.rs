@@ -64,6 +64,8 @@ pub(crate) struct Position {
     pub(crate) scenario: String,
     pub(crate) place: Place,
     node: String,
+    /// Whether the thread makes the experiments for a story. No run need reach their states.
+    pub(crate) is_in_experiment: bool,
     /// The number of handlers and invariants that the run has entered, including this one.
     ordinal: u64,
 }
@@ -72,6 +74,7 @@ pub(crate) struct Position {
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.place {
+            _ if self.is_in_experiment => f.write_str("an experiment for the story"),
             Place::Unknown => f.write_str("a handler, invariant or checker"),
             Place::Handler(name) => write!(f, "{}'s handler {name}", self.node),
             Place::Recovery => write!(f, "{}'s recovery (`new` or `apply`)", self.node),
@@ -223,6 +226,23 @@ pub(crate) fn with_trap<T>(position: Position, message: String, work: impl FnOnc
     let result = work();
     TRAP.set(None);
     result
+}
+
+/// Calls `work`, which makes the experiments for the story of a seed.
+pub(crate) fn as_experiments<T>(seed: Seed, work: impl FnOnce() -> T) -> T {
+    struct Marked(&'static Pulse);
+    impl Drop for Marked {
+        fn drop(&mut self) {
+            self.0.position().is_in_experiment = false;
+        }
+    }
+
+    name_seed(seed);
+    let _marked = PULSE.get().map(|pulse| {
+        pulse.position().is_in_experiment = true;
+        Marked(pulse)
+    });
+    work()
 }
 
 /// A stretch of code that must keep taking steps. It ends when this is dropped.

@@ -17,7 +17,7 @@ use crate::{
     scenario::prelude::*,
 };
 
-/// The work for these experiments, in the units of the search.
+/// The work for each kind of these experiments, in the units of the search. Later ones are not made.
 const WORK_MAX: u64 = 100_000;
 /// The number of omitted turns through which a kept one may have caused a missing message.
 const HOPS_MAX: usize = 3;
@@ -57,8 +57,8 @@ impl Search {
                     continue;
                 }
                 if let Some(absence) = self.absence_of(kept, link, to, receipts.get(&link).copied())
-                    && !self.is_violated(0, &extended, Some(Change::Deliver(link)))
-                    && self.is_violated(0, &extended, None)
+                    && self.is_prevented_by(Change::Deliver(link), &extended)
+                    && self.is_violated(0, &extended)
                 {
                     found.insert((from, to, label));
                     absences.push(absence);
@@ -87,7 +87,7 @@ impl Search {
             let latest: Table<_, _> = timers.iter().map(|it| ((it.0, it.1), it.2)).collect();
             for (&(node, label), &setter) in &latest {
                 let change = Change::Fire { before, node, label };
-                if self.replay.work < work_max && !self.is_violated(0, kept, Some(change)) {
+                if self.replay.work < work_max && self.is_prevented_by(change, kept) {
                     setters.insert(setter);
                 }
             }
@@ -119,7 +119,8 @@ impl Search {
         if receipt.is_some_and(|turn| kept.contains(&turn)) {
             return None;
         }
-        let next = kept.iter().copied().find(|turn| link.turn < *turn && turns[*turn].node == to);
+        let mut later = kept.iter().copied().skip(self.replay.started());
+        let next = later.find(|turn| link.turn < *turn && turns[*turn].node == to);
         if let Some(receipt) = receipt.filter(|receipt| next.is_none_or(|next| *receipt < next)) {
             let crash = self.next_crash(receipt).filter(|it| next.is_none_or(|next| *it < next))?;
             let [receipt, crash] = [receipt, crash].map(|turn| turns[turn].event);
@@ -151,7 +152,7 @@ impl Search {
         skips.retain(|&turn| {
             self.replay.has_skipped_step(turn)
                 && self.replay.work < work_max
-                && !self.is_violated(0, kept, Some(Change::TakeAllSteps(turn)))
+                && self.is_prevented_by(Change::TakeAllSteps(turn), kept)
         });
         skips
     }
@@ -166,7 +167,7 @@ impl Search {
             let first = *first_times.or_insert_with(turn.node, || turn.at);
             if first < turn.at
                 && self.replay.work < work_max
-                && !self.is_violated(0, kept, Some(Change::Time(index, first)))
+                && self.is_prevented_by(Change::Time(index, first), kept)
             {
                 timed.push(index);
             }

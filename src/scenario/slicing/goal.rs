@@ -11,8 +11,9 @@
 use super::Unsliced;
 use crate::{
     base::{ids::EventId, table::Set},
-    checkers::{EndOfRun, Witness},
+    checkers::{EndOfRun, Witness, is_built_in},
     engine::{
+        events::signal::Signal,
         observe::trace::TraceKind,
         replay::{Experiment, Outcome, Replay, quietly},
         sim::{
@@ -78,8 +79,13 @@ impl Goal {
                 RunSummary { outcome: outcome_of_run, quiet_at: now, progress_at: now, ..run.end };
             let is_users = !is_built_in(result.property);
             let mut judge = CheckerJudge { checker, property: result.property, end, is_users };
-            // Without the signals of the run's end, a checker of the final state finds nothing.
-            let evidence = judge.evidence(replay, &whole, &outcome).ok_or(Unsliced::End)?;
+            let signals = replay.signals(&whole, &outcome);
+            let Some(evidence) = judge.evidence(replay, &signals) else {
+                // A checker of the final state finds nothing in the recorded signals up to here either.
+                let recorded = replay.recorded_signals().to_vec();
+                let needs_end = judge.evidence(replay, &recorded).is_none();
+                return Err(if needs_end { Unsliced::End } else { Unsliced::ReplayDiffers });
+            };
             let recorded = judge.evidence_of(result).expect("the property is violated");
             if evidence.kind != recorded.kind
                 || cited_requests(run, &evidence) != cited_requests(run, &recorded)
@@ -114,8 +120,9 @@ impl Goal {
                     && (experiment.change.is_some() || replay.has_same_responses(outcome))
             }),
             Judge::Checker(judge, wanted) => {
+                let signals = replay.signals(experiment, outcome);
                 // An added message may do the work of a cited turn, and that prevents nothing.
-                judge.evidence(replay, experiment, outcome).is_some_and(|found| {
+                judge.evidence(replay, &signals).is_some_and(|found| {
                     found.kind == wanted.kind
                         && (experiment.change.is_some() || found.events == wanted.events)
                 })
@@ -125,19 +132,13 @@ impl Goal {
 }
 
 impl CheckerJudge {
-    fn evidence(
-        &mut self,
-        replay: &mut Replay,
-        experiment: &Experiment<'_>,
-        outcome: &Outcome,
-    ) -> Option<Evidence> {
+    fn evidence(&mut self, replay: &mut Replay, signals: &[Signal]) -> Option<Evidence> {
         let _section = self.is_users.then(Section::of_users_code);
-        let signals = replay.signals(experiment, outcome);
-        let history = replay.history(&signals);
+        let history = replay.history(signals);
         let end = EndOfRun { end: &self.end, waiting: &[], history: &history };
         let results = quietly(|| {
             self.checker.reset();
-            feed(self.checker.as_mut(), &signals);
+            feed(self.checker.as_mut(), signals);
             self.checker.finish(&end)
         });
         self.evidence_of(results.ok()?.iter().find(|result| result.property == self.property)?)
@@ -154,11 +155,6 @@ impl CheckerJudge {
     }
 }
 
-fn is_built_in(property: &str) -> bool {
-    let checks = crate::checkers::all();
-    checks.iter().flat_map(|check| check.properties).any(|known| known.name == property)
-}
-
 /// Returns the cited events that invoke or end a request.
 fn cited_requests(run: &Run, evidence: &Evidence) -> Vec<EventId> {
     let entries = evidence.events.iter().filter_map(|event| run.entry(*event));
@@ -172,6 +168,7 @@ fn turn_of(replay: &Replay, event: EventId) -> Option<usize> {
     own.or_else(|| replay.answer_at(event))
 }
 
+/// Returns the letters of a message, which stay the same when its numbers change.
 fn words(message: &str) -> String {
     message.chars().filter(|letter| letter.is_alphabetic()).collect()
 }

@@ -20,6 +20,13 @@ use crate::{
 const WORK_MAX: u64 = 600_000;
 const TRIMMING_WORK_MAX: u64 = 200_000;
 
+/// The turns that a violation needs.
+pub(super) enum Needed {
+    All(Set<usize>),
+    /// Those that the search had found when it gave up. They suffice only after the run's earlier turns.
+    Latest(Set<usize>),
+}
+
 pub(super) struct Search {
     pub(super) replay: Replay,
     goal: Goal,
@@ -32,16 +39,19 @@ impl Search {
         Self { replay, goal, recorded_fields: Table::new() }
     }
 
-    pub(super) fn needed_turns(&mut self) -> Result<Set<usize>, Unsliced> {
-        let kept = self.go_backwards()?;
-        if !self.is_violated(0, &kept, None) {
+    pub(super) fn needed_turns(&mut self) -> Result<Needed, Unsliced> {
+        let kept = match self.go_backwards() {
+            Needed::All(kept) => kept,
+            latest @ Needed::Latest(_) => return Ok(latest),
+        };
+        if !self.is_violated(0, &kept) {
             return Err(Unsliced::ReplayDiffers);
         }
-        Ok(self.trim(kept))
+        Ok(Needed::All(self.trim(kept)))
     }
 
     /// Tries ever larger windows of omissions, so that a long stretch of heartbeats costs few experiments.
-    fn go_backwards(&mut self) -> Result<Set<usize>, Unsliced> {
+    fn go_backwards(&mut self) -> Needed {
         let mut kept = Set::new();
         for turn in (0..self.replay.started()).chain(self.goal.roots.clone()) {
             self.keep(&mut kept, turn);
@@ -51,7 +61,7 @@ impl Search {
         let mut width = 1;
         while 0 < start {
             if WORK_MAX < self.replay.work {
-                return Err(Unsliced::TooLong);
+                return Needed::Latest(kept);
             }
             let last_kept = kept.iter().rfind(|turn| **turn < start);
             let window = width.min(start - last_kept.map_or(0, |turn| turn + 1));
@@ -67,7 +77,7 @@ impl Search {
                 width = window / 2;
             }
         }
-        Ok(kept)
+        Needed::All(kept)
     }
 
     /// Keeps a turn, and those without which it has no input.
@@ -119,20 +129,26 @@ impl Search {
     }
 
     /// Returns whether the recorded turns before `start`, and then the kept ones, give the violation.
-    pub(super) fn is_violated(
-        &mut self,
-        start: usize,
-        kept: &Set<usize>,
-        change: Option<Change>,
-    ) -> bool {
-        let experiment = Experiment { start, kept, change, lists_fields: false };
-        let outcome = self.replay.run(&experiment);
-        outcome.is_some_and(|it| self.goal.is_reached(&mut self.replay, &experiment, &it))
+    pub(super) fn is_violated(&mut self, start: usize, kept: &Set<usize>) -> bool {
+        self.judge(&Experiment { start, kept, change: None, lists_fields: false }) == Some(true)
+    }
+
+    /// Returns whether the kept turns run to their end without the violation after a change. An experiment
+    /// that panics elsewhere shows nothing.
+    pub(super) fn is_prevented_by(&mut self, change: Change, kept: &Set<usize>) -> bool {
+        let experiment = Experiment { start: 0, kept, change: Some(change), lists_fields: false };
+        self.judge(&experiment) == Some(false)
+    }
+
+    /// Returns whether an experiment gives the violation, or `None` if it cannot be carried out.
+    fn judge(&mut self, experiment: &Experiment<'_>) -> Option<bool> {
+        let outcome = self.replay.run(experiment)?;
+        Some(self.goal.is_reached(&mut self.replay, experiment, &outcome))
     }
 
     /// Also requires that no kept turn changes another field than in the run.
     fn is_faithful_violation(&mut self, start: usize, kept: &Set<usize>) -> bool {
-        if !self.is_violated(start, kept, None) {
+        if !self.is_violated(start, kept) {
             return false;
         }
         let Some(outcome) = self.run_listing_fields(start, kept) else { return false };

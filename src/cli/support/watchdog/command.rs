@@ -3,7 +3,7 @@
 //! A command that has results to keep leaves a report with [`on_hang`]. That report may run the
 //! user's code again, so it is watched too; if it hangs as well, one line remains.
 
-use super::{CURRENT, Hang, USERS_LIMIT, Watchdog, lock};
+use super::{CURRENT, EXPERIMENT_HELP, Hang, USERS_LIMIT, Watchdog, lock};
 use crate::{
     base::time::Duration,
     cli::{
@@ -90,7 +90,9 @@ fn supervise(
 
 fn report(environment: &Environment<'_>, watchdog: &Watchdog, hang: &Hang) -> Code {
     let (reply, replied) = channel();
-    if let Some(reporter) = lock(&watchdog.reporter).take() {
+    // A command's report would count the seed as one that hangs.
+    let reporter = lock(&watchdog.reporter).take().filter(|_| !hang.position.is_in_experiment);
+    if let Some(reporter) = reporter {
         _ = reporter.send((hang.clone(), reply));
     } else {
         drop(reply);
@@ -104,7 +106,9 @@ fn report(environment: &Environment<'_>, watchdog: &Watchdog, hang: &Hang) -> Co
             hang.code()
         }
     };
-    if !hang.is_cut_short {
+    if hang.position.is_in_experiment {
+        environment.eprint(&format!("help: {EXPERIMENT_HELP}\n"));
+    } else if !hang.is_cut_short {
         environment.eprint("help: if that code is only slow, raise --handler-timeout\n");
     }
     if is_interrupted() { code.most_severe(Code::Interrupted) } else { code }

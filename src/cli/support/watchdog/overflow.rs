@@ -16,7 +16,10 @@ pub(crate) fn install_handler() {}
 #[cfg(unix)]
 #[expect(unsafe_code, reason = "no safe API runs a signal handler on the alternate stack")]
 mod unix {
-    use crate::engine::sim::progress::{Place, Pulse, current_pulse};
+    use crate::{
+        cli::support::watchdog::EXPERIMENT_HELP,
+        engine::sim::progress::{Place, Pulse, current_pulse},
+    };
     use std::{
         ffi::c_int,
         io::{Cursor, Write},
@@ -47,7 +50,7 @@ mod unix {
 
     /// It neither allocates nor waits for a lock.
     extern "C" fn on_fault(signal: c_int) {
-        let mut buffer = [0; 300];
+        let mut buffer = [0; 500];
         let mut line = Cursor::new(&mut buffer[..]);
         if let Some(pulse) = current_pulse().filter(|pulse| pulse.read().is_some()) {
             // A line that does not fit is printed as far as it does.
@@ -71,8 +74,12 @@ mod unix {
             write!(line, "@{0}: seed {0}", seed.0)?;
         }
         line.write_all(b": stack overflow or invalid memory access")?;
-        if let Some(position) = position.filter(|position| position.place != Place::Unknown) {
-            write!(line, " in {position}")?;
+        match position {
+            Some(position) if position.is_in_experiment => {
+                write!(line, " in {position}\nhelp: {EXPERIMENT_HELP}")?;
+            }
+            Some(position) if position.place != Place::Unknown => write!(line, " in {position}")?,
+            _ => {}
         }
         line.write_all(b"\n")
     }

@@ -280,10 +280,12 @@ impl Stage {
         let earlier = self.replay.messages_from(link.turn).take(link.position);
         let nth = earlier.filter(|(_, other, kind)| (*other, *kind) == (to, label)).count();
 
-        let mut alike = self.mail.get(&link.turn)?.clone();
-        alike.retain(|(other, slot)| *other == to && self.label(Payload::Message(*slot)) == label);
-        let equal = alike.iter().find(|(_, slot)| self.content(Payload::Message(*slot)) == content);
-        equal.or(alike.get(nth)).map(|(_, slot)| *slot)
+        let mut candidates = self.mail.get(&link.turn)?.clone();
+        candidates
+            .retain(|(other, slot)| *other == to && self.label(Payload::Message(*slot)) == label);
+        let equal =
+            candidates.iter().find(|(_, slot)| self.content(Payload::Message(*slot)) == content);
+        equal.or(candidates.get(nth)).map(|(_, slot)| *slot)
     }
 
     fn timer_for(&mut self, index: usize, recorded: TimerSlot) -> Option<TimerSlot> {
