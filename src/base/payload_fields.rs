@@ -54,6 +54,11 @@ impl PayloadFields {
         self.0.iter().copied()
     }
 
+    /// Returns whether the payload may have further fields.
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.len() == FIELDS_MAX
+    }
+
     pub(crate) fn values(&self) -> impl Iterator<Item = FieldValue> + Clone {
         self.0.iter().map(|(_, value)| *value)
     }

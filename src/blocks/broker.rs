@@ -552,7 +552,14 @@ impl<E: Clone> Broker<E> {
                 return ctx.send(from, published);
             }
             if stamp.after > last_sequence {
-                return self.reorder_buffer.insert(partition, stamp, event);
+                if !self.reorder_buffer.insert(partition, stamp, event) {
+                    ctx.note(|| {
+                        Work::remark(
+                            "held an event back, for lack of an earlier one from its producer",
+                        )
+                    });
+                }
+                return;
             }
         }
         let mut next_event = Some((stamp, event));

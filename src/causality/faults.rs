@@ -277,32 +277,16 @@ fn message_faults<'r>(run: &'r Run, lasting: &[Fault<'_>]) -> Vec<Fault<'r>> {
     }
 
     let has_delays = has_effect(FaultClass::Delay) || run.details().has_scripted_messages;
-    let mut sends = Vec::new();
-    let mut delayed_at = Vec::new();
+    // In a short script, even a brief injected delay counts.
+    let injected_min = if is_short_script(run) { Duration::ZERO } else { LATE_MIN };
     for decision in run.decisions.iter().filter(|_| has_delays) {
-        match decision {
-            RandomDecision::Message(sent, _, DeliveryOutcome::Takes(latencies)) => {
-                sends.extend(run.entry(*sent).zip(latencies.last().copied()));
+        if let RandomDecision::Message(sent, _, DeliveryOutcome::Takes(latencies)) = decision
+            && let Some((send, &latency)) = run.entry(*sent).zip(latencies.last())
+        {
+            let is_injected = run.details().delayed_sends.binary_search(sent).is_ok();
+            if LONG <= latency || is_injected && injected_min <= latency {
+                found.push((send, FaultKind::Delay(latency)));
             }
-            RandomDecision::Strike(strike) if matches!(strike.what, FaultAction::Delay(_)) => {
-                delayed_at.push(strike.at);
-            }
-            _ => {}
-        }
-    }
-    // An injected delay has hit the slowest message of its instant. In a short script even a brief one counts.
-    let latency_min = if is_short_script(run) { Duration::ZERO } else { LATE_MIN };
-    let mut aimed = Set::new();
-    for at in delayed_at {
-        let later = sends[sends.partition_point(|(send, _)| send.at < at)..].iter();
-        let own = later.take_while(|(send, _)| send.at == at);
-        let others =
-            own.filter(|(send, latency)| latency_min <= *latency && !aimed.contains(&send.event));
-        aimed.extend(others.max_by_key(|(_, latency)| *latency).map(|(send, _)| send.event));
-    }
-    for (send, latency) in sends {
-        if LONG <= latency || aimed.contains(&send.event) {
-            found.push((send, FaultKind::Delay(latency)));
         }
     }
 

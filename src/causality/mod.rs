@@ -13,6 +13,7 @@
 //! Limits: the graph comes from one run, so an edge is a possible cause. Only reruns, as by `shrink`
 //! and `why`, show that the failure needs a step.
 
+pub(crate) mod deadlocks;
 pub(crate) mod faults;
 pub(crate) mod files;
 pub(crate) mod graph;

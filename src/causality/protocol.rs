@@ -11,16 +11,18 @@
 //! These edges cannot see which part of its memory a handler has read, so `sliced` adds the steps that
 //! experiments have shown to be needed. A user's protocol may report no facts. Its steps are then whole
 //! handlers: those of the slice, else those of the causal `past`, and for the run's end those that `states`
-//! finds.
+//! finds. `presumed` has the steps that a story requires without a slice.
 
 mod absences;
 mod dependencies;
 mod interruptions;
 mod losses;
 mod past;
+mod presumed;
 mod request;
 pub(crate) mod responses;
 mod roots;
+mod series;
 mod sliced;
 pub(crate) mod states;
 pub(crate) mod subjects;
@@ -30,14 +32,17 @@ pub(crate) mod turns;
 
 pub(crate) use request::{Occasion, is_eventful, is_short_script};
 
-use super::faults::{Faults, node_at};
+use super::{
+    deadlocks::{self, Cycle},
+    faults::{Faults, node_at},
+};
 use crate::{
     causality::prelude::*,
     checkers::{Citation, FindingKind, Witness},
     engine::events::operations::OpOutcome,
     scenario::{
         run::PANIC,
-        slicing::{Sliced, Unsliced},
+        slicing::{Absence, Sliced, Unsliced},
     },
 };
 use sliced::Steps;
@@ -67,7 +72,9 @@ pub(crate) struct ProtocolGraph<'a> {
     pub(crate) subjects: Set<Subject>,
     pub(crate) witness: &'a Witness,
     /// Whether the violation is that something came late or never.
-    is_waiting: bool,
+    pub(crate) is_waiting: bool,
+    /// The deadlock that explains why the run has stalled.
+    pub(crate) deadlock: Option<Cycle<'a>>,
     /// Whether the property is one of the protocol's own invariants, or its handlers must not panic.
     is_invariant: bool,
     /// Nothing after this time is a cause.
@@ -76,6 +83,8 @@ pub(crate) struct ProtocolGraph<'a> {
     pub(crate) last_input: Option<EventId>,
     /// What experiments have shown about the violation, or why there were none.
     sliced: Result<&'a Sliced, Unsliced>,
+    /// What they had shown when they were given up.
+    partial_slice: Option<&'a Sliced>,
 }
 
 impl<'a> ProtocolGraph<'a> {
@@ -98,13 +107,20 @@ impl<'a> ProtocolGraph<'a> {
             subjects: Set::new(),
             witness,
             is_waiting: kind != FindingKind::Occurred,
+            deadlock: deadlocks::lasting(run).filter(|_| property == "progress"),
             is_invariant: property == PANIC
                 || run.catalog.invariants.iter().any(|it| it.name == property),
             horizon: horizon.unwrap_or(Time::MAX),
             last_input: witness.citations.first().filter(|_| property == PANIC).map(|it| it.event),
             sliced: run.sliced(property),
+            partial_slice: run.partial_slice(property),
         };
 
+        // A stalled run cites only the last work of its nodes, which has no part in a deadlock.
+        if let Some(Cycle { waits, .. }) = graph.deadlock {
+            graph.subjects = waits.iter().map(|wait| Subject::Request(wait.op.0.into())).collect();
+            return graph;
+        }
         for (index, citation) in witness.citations.iter().enumerate().rev() {
             if graph.cited.len() < CITED_MAX {
                 let vertex = graph.cited_vertex(index, citation);
@@ -133,7 +149,7 @@ impl<'a> ProtocolGraph<'a> {
             Err(reason) if self.needs_causal_past(reason) => {
                 (self.past_steps(), Method::CausalPast(reason))
             }
-            Err(reason) => (Steps::default(), Method::Nearest(reason)),
+            Err(reason) => (self.presumed_steps(), Method::Nearest(reason)),
         };
 
         let mut slice = match method {
@@ -150,6 +166,11 @@ impl<'a> ProtocolGraph<'a> {
 
     pub(crate) const fn is_sliced(&self) -> bool {
         self.sliced.is_ok()
+    }
+
+    /// Returns whether a turn has put off a timeout that would have prevented the violation.
+    pub(crate) fn postpones_timeout(&self, setter: EventId) -> bool {
+        self.sliced.is_ok_and(|sliced| sliced.absences.contains(&Absence::Postponed { setter }))
     }
 
     /// Returns whether an earlier time on the clock of a turn would have prevented the violation.

@@ -132,7 +132,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
             GalleryRun {
                 scenario: "scenarios/quorum/first_failure.ron",
                 seed: 1,
-                what: "A write reaches two of three replicas, and a later read asks only the third.",
+                what: "A write reaches two of three replicas, and a later read reaches only the third.",
                 face: "sequence",
                 extent: Extent::ReportAndChart,
             },
@@ -261,8 +261,8 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
             GalleryRun {
                 scenario: "scenarios/saga_orchestration/breaker_opens.ron",
                 seed: 1,
-                what: "While the payment service is down, its circuit breaker opens and sagas \
-                       compensate without waiting.",
+                what: "While the payment service is down, its circuit breaker opens again and \
+                       again. It closes after the restart.",
                 face: "breakers",
                 extent: Extent::Chart,
             },

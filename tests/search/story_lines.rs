@@ -182,7 +182,7 @@ fn the_first_message_that_only_the_lost_event_lacks_is_told() {
 }
 
 #[test]
-fn nodes_that_wait_alike_share_a_line_and_a_bystander_has_none() {
+fn nodes_with_the_same_wait_share_a_line_and_a_bystander_has_none() {
     let story = story(&plan(
         r#"protocol: Chain(),
         workload: Requests([(at: "10ms", ask: Audit), (at: "30ms", ask: Audit), (at: "50ms", ask: Audit)]),

@@ -23,13 +23,19 @@ impl<E> Default for ReorderBuffer<E> {
 }
 
 impl<E> ReorderBuffer<E> {
-    /// Buffers an event unless it is already buffered.
-    pub(super) fn insert(&mut self, partition: Partition, stamp: ProducerSequence, event: E) {
-        if !self.buffered.iter().any(|(event_partition, buffered, _)| {
-            (*event_partition, *buffered) == (partition, stamp)
-        }) {
+    /// Buffers an event. Returns false if it is already buffered.
+    pub(super) fn insert(
+        &mut self,
+        partition: Partition,
+        stamp: ProducerSequence,
+        event: E,
+    ) -> bool {
+        let mut buffered = self.buffered.iter();
+        let is_new = !buffered.any(|(own, known, _)| (*own, *known) == (partition, stamp));
+        if is_new {
             self.buffered.push((partition, stamp, event));
         }
+        is_new
     }
 
     /// Takes the successor of an appended event, and discards duplicates of earlier events.

@@ -93,7 +93,7 @@ impl fmt::Display for CorruptionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { file, offset, lsn, synced } = self;
         write!(f, "{file} is damaged at byte {offset}: record {} is unreadable, but ", lsn.0)?;
-        write!(f, "the log was synced up to record {}", synced.0)
+        write!(f, "the log was synced at least up to record {}", synced.0)
     }
 }
 

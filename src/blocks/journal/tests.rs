@@ -172,7 +172,7 @@ fn a_seal_makes_corruption_of_the_last_batch_detectable() {
     let corruption =
         read(&image.files, Verify::Chained).expect_err("damage to synced data is corruption");
     let report = "log.2 is damaged at byte 368: record 16 is unreadable, but the log was synced \
-                  up to record 16";
+                  at least up to record 16";
     assert_eq!(corruption.to_string(), report);
 }
 

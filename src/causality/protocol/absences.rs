@@ -30,9 +30,15 @@ impl ProtocolGraph<'_> {
     /// Returns the first message that three in four comparable subjects had, but not the witness's.
     pub(crate) fn unsent_message(&self) -> Option<(Subject, Hop)> {
         let mut paths = BTreeMap::<Subject, Vec<Hop>>::new();
+        // A large batch may have a subject among the fields that are not recorded.
+        let mut uncertain = Set::new();
         for send in self.run.entries.iter().filter(|entry| entry.kind == TraceKind::Send) {
             let hop = (send.who, send.peer, send.label);
-            for subject in self.run.details().fields(send.event).into_iter().flat_map(of_payload) {
+            let Some(fields) = self.run.details().fields(send.event) else { continue };
+            if fields.is_full() {
+                uncertain.insert(hop);
+            }
+            for subject in of_payload(fields) {
                 let path = paths.entry(subject).or_default();
                 if !path.contains(&hop) {
                     path.push(hop);
@@ -51,7 +57,10 @@ impl ProtocolGraph<'_> {
             (_, Some(call)) => of_call(call).contains(subject),
         };
         let mut subjects = self.subjects.iter().filter(may_lack_message);
-        subjects.find_map(|subject| Some((*subject, next_hop(*subject, &paths)?)))
+        subjects.find_map(|subject| {
+            let hop = next_hop(*subject, &paths).filter(|hop| !uncertain.contains(hop))?;
+            Some((*subject, hop))
+        })
     }
 }
 
@@ -64,8 +73,8 @@ fn next_hop(subject: Subject, paths: &BTreeMap<Subject, Vec<Hop>>) -> Option<Hop
     let mut comparable = 0;
     let mut counts = Vec::<(Hop, usize)>::new();
     for (other, path) in paths {
-        let is_alike = *other != subject && discriminant(other) == discriminant(&subject);
-        if !is_alike || !own.iter().all(|hop| path.contains(hop)) {
+        let is_same_kind = *other != subject && discriminant(other) == discriminant(&subject);
+        if !is_same_kind || !own.iter().all(|hop| path.contains(hop)) {
             continue;
         }
         comparable += 1;

@@ -103,10 +103,17 @@ impl<'a> ProtocolGraph<'a> {
 
     /// Returns whether a copy of a message or a request has arrived before, at any node.
     pub(crate) fn is_repeated(&self, receipt: &TraceEntry) -> bool {
-        let Some(send) = self.turns.send(receipt) else { return false };
-        let mut earlier = self.turns.between(send.at, receipt.at).iter();
+        !self.earlier_copies(receipt).is_empty()
+    }
+
+    pub(crate) fn earlier_copies(&self, receipt: &TraceEntry) -> Vec<&'a TraceEntry> {
+        let Some(send) = self.turns.send(receipt) else { return Vec::new() };
+        let earlier = self.turns.between(send.at, receipt.at).iter();
         earlier
-            .any(|it| (it.kind, it.cause) == (receipt.kind, send.event) && it.event < receipt.event)
+            .filter(|it| {
+                (it.kind, it.cause) == (receipt.kind, send.event) && it.event < receipt.event
+            })
+            .collect()
     }
 
     /// Returns the turn in which the receiver of a message had asked its sender, if it is an answer.

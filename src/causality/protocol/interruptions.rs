@@ -246,13 +246,15 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// Returns the records that a crash has lost. A built-in protocol expects to lose many, so only
-    /// those of the witness's subjects and of its slice count.
+    /// those of the witness's subjects and of its slice count. If neither names any, those of the turns
+    /// that have omitted a step do.
     pub(crate) fn lost_records(&self, crash: EventId) -> Vec<LostRecord> {
         let is_users = self.run.catalog.is_users || self.run.catalog.runs_program;
         let inputs = self.sliced.into_iter().flat_map(|sliced| &sliced.turns);
         let needed: Set<Subject> =
             inputs.flat_map(|input| self.turns.subjects(*input)).copied().collect();
-        let mut lost = self.run.details().lost_in(crash).to_vec();
+        let all = self.run.details().lost_in(crash);
+        let mut lost = all.to_vec();
         lost.retain(|record| {
             let subjects = self.turns.subjects(record.written);
             let turn = self.turns.input(record.written);
@@ -261,6 +263,14 @@ impl<'a> ProtocolGraph<'a> {
                 || subjects.iter().any(|subject| subject.is_request() && needed.contains(subject))
                 || turn.is_some_and(|it| self.sliced.is_ok_and(|sliced| sliced.needs(it.event)))
         });
+        if lost.is_empty() && !self.is_sliced() {
+            let skipping: Set<EventId> = omitted(self.run)
+                .filter_map(|it| Some(self.turns.input(it.event)?.event))
+                .collect();
+            let turn = |record: &LostRecord| self.turns.input(record.written);
+            lost = all.to_vec();
+            lost.retain(|record| turn(record).is_some_and(|it| skipping.contains(&it.event)));
+        }
         lost
     }
 

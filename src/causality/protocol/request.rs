@@ -272,7 +272,7 @@ impl<'g> Request<'g> {
     }
 
     /// If a later request has caused a receipt, as a read causes a repair, returns that request and the
-    /// response that made its node send the message.
+    /// responses that made its node send the message.
     fn repairing_request(&self, receipt: &TraceEntry) -> Vec<Edge> {
         let run = self.graph.run;
         let named = run.operation(receipt);
@@ -283,8 +283,7 @@ impl<'g> Request<'g> {
             self.graph.turns.input(receipt.cause).filter(|input| {
                 input.kind == TraceKind::Deliver && node_at(run, input.peer).is_some()
             });
-        let mut responses = response.map(|last| self.graph.quorum(last)).unwrap_or_default();
-        responses.retain(|response| response.peer == receipt.who);
+        let responses = response.map(|last| self.graph.quorum(last)).unwrap_or_default();
         let messages = responses.into_iter().map(|response| Vertex::Message(response.event));
         messages.chain([Vertex::Call(later)]).map(|vertex| ESSENTIAL.to(vertex)).collect()
     }

@@ -14,7 +14,6 @@ use super::{
 use crate::{
     base::fields::Scalar,
     causality::{faults::node_at, prelude::*},
-    checkers::rules::Events as _,
     engine::{
         events::facts::Fact,
         observe::work::{Expired, Work, WorkNote},
@@ -80,25 +79,22 @@ impl ProtocolGraph<'_> {
     }
 
     /// Returns the last changes of leader.
-    fn elections(&self) -> Vec<Edge> {
-        let is_election = |name: &str| name.ends_with(".elected");
-        if !self.run.catalog.derived.iter().any(|event| is_election(event.name)) {
-            return Vec::new();
+    pub(super) fn elections(&self) -> Vec<Edge> {
+        let run = self.run;
+        let elections = self.turns.statements.iter().filter(|it| it.is_election(run));
+        // The first one only starts the cluster, unless a fault has come before it.
+        let disturbed_at = self.faults.lasting().map(|(_, fault)| fault.entry.at).min();
+        let mut changes = Vec::new();
+        for (index, election) in elections.take_while(|it| it.at <= self.horizon).enumerate() {
+            if 0 < index || disturbed_at.is_some_and(|at| at < election.at) {
+                changes.push(election);
+            }
         }
-        let events = self.run.named_events();
-        let elections = events.indices().filter(|it| is_election(events.name(*it)));
-        let changes: Vec<u32> =
-            elections.skip(1).filter(|it| events.time(*it) <= self.horizon).collect();
-
-        let fact = |election: u32| {
-            let mut signals = self.turns.statements.iter().map(|statement| statement.signal);
-            signals.find(|it| self.run.signals[*it].event == events.event_id(election))
-        };
-        let is_cited = |election: &u32| {
-            self.witness.citations.iter().any(|it| it.event == events.event_id(*election))
-        };
-        let uncited =
-            changes.into_iter().rev().filter(|it| !is_cited(it)).filter_map(fact).map(Vertex::Fact);
+        changes.retain(|change| {
+            let event = run.signals[change.signal].event;
+            self.witness.citations.iter().all(|citation| citation.event != event)
+        });
+        let uncited = changes.iter().rev().map(|change| Vertex::Fact(change.signal));
         uncited.take(ELECTIONS_MAX).map(|fact| EdgeKind::SharedState.to(fact)).collect()
     }
 

@@ -31,7 +31,8 @@ impl ProtocolGraph<'_> {
         let inputs: Vec<_> = sliced.turns.iter().filter_map(|it| self.run.entry(*it)).collect();
         let summary = (!self.follows_states()).then(|| Summary::of(self, &inputs));
         let mut steps = Steps::default();
-        for input in inputs {
+        let omitted = self.middles_of_series(sliced);
+        for input in inputs.into_iter().filter(|input| !omitted.contains(&input.event)) {
             self.add_turn(input, summary.as_ref(), &mut steps);
         }
         for absence in &sliced.absences {

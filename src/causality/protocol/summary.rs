@@ -9,10 +9,7 @@
 //! turns before the first request and the first fault are the same in every run, and get no step.
 
 use super::{ProtocolGraph, sliced::Steps, subjects::Subject};
-use crate::{
-    causality::{faults::node_at, prelude::*},
-    checkers::rules::Events as _,
-};
+use crate::causality::{faults::node_at, prelude::*};
 
 /// A turn that states more facts about the witness's subjects handles a batch.
 const FACTS_MAX: usize = 3;
@@ -153,19 +150,10 @@ fn is_request(run: &Run, input: &TraceEntry) -> bool {
 
 fn elections(graph: &ProtocolGraph<'_>) -> Table<EventId, Vertex> {
     let run = graph.run;
-    let is_election = |name: &str| name.ends_with(".elected");
     let mut elections = Table::new();
-    if !run.catalog.derived.iter().any(|event| is_election(event.name)) {
-        return elections;
-    }
-    let events = run.named_events();
-    for index in events.indices().filter(|index| is_election(events.name(*index))) {
-        let event = events.event_id(index);
-        let mut statements = graph.turns.statements.iter();
-        if let Some(fact) = statements.find(|it| run.signals[it.signal].event == event)
-            && let Some(input) = graph.turns.input(event)
-        {
-            elections.insert(input.event, Vertex::Fact(fact.signal));
+    for election in graph.turns.statements.iter().filter(|it| it.is_election(run)) {
+        if let Some(input) = graph.turns.input(run.signals[election.signal].event) {
+            elections.insert(input.event, Vertex::Fact(election.signal));
         }
     }
     elections

@@ -13,11 +13,12 @@ use crate::{
     base::order::Order as _,
     causality::prelude::*,
     engine::events::{
-        custom::{ValueRole, is_continuation},
+        custom::{CustomType as _, ValueRole, is_continuation},
         facts::Fact,
         named::EventValue,
     },
     scenario::findings::{custom_fields, value_at},
+    vocabulary::{patterns::Leads, raft::Elected},
 };
 use std::collections::BTreeMap;
 
@@ -40,6 +41,14 @@ pub(crate) struct Statement<'a> {
 }
 
 impl Statement<'_> {
+    /// Returns whether its node has just become a leader.
+    pub(super) fn is_election(&self, run: &Run) -> bool {
+        let SignalKind::Stated(_, Fact::Own { kind, .. }) = run.signals[self.signal].what else {
+            return false;
+        };
+        [Elected::INFO.kind, Leads::INFO.kind].contains(&kind)
+    }
+
     /// Returns whether a record of the engine's log reported it, so that a restart replays it.
     pub(super) fn is_in_record(&self) -> bool {
         self.entry.is_some_and(|entry| matches!(entry.kind, TraceKind::Write | TraceKind::Force))
@@ -105,9 +114,12 @@ impl<'a> Turns<'a> {
         }
     }
 
-    /// Returns the types of the messages and timers that occur without a subject.
+    /// Returns the types of the messages and timers that occur without a subject. The work that a restart
+    /// resumes does not count: it has only lost the link to its request.
     fn assign_subjects(&mut self, periodic: &Set<(bool, u16)>) -> Set<(bool, u16)> {
         let mut without_subject = Set::new();
+        let mut booted = Set::new();
+        let mut is_resumed = Vec::new();
         self.subjects.clear();
         for entry in &self.run.entries {
             let fields = self.run.details().fields(entry.event);
@@ -134,9 +146,20 @@ impl<'a> Turns<'a> {
             if own.is_empty() && inherits {
                 own.extend(self.subjects(entry.cause));
             }
-            if own.is_empty() && matches!(entry.kind, TraceKind::Timer | TraceKind::Send) {
+            let resumes = match entry.kind {
+                TraceKind::Boot => !booted.insert(entry.who),
+                _ => {
+                    inherits
+                        && self.index(entry.cause).and_then(|it| is_resumed.get(it)) == Some(&true)
+                }
+            };
+            if own.is_empty()
+                && !resumes
+                && matches!(entry.kind, TraceKind::Timer | TraceKind::Send)
+            {
                 without_subject.insert(payload_type);
             }
+            is_resumed.push(resumes);
             self.subjects.push(own);
         }
         without_subject

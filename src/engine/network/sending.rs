@@ -252,6 +252,9 @@ impl Core {
         }
         if self.observer.is_recording() {
             self.observer.log_decision(RandomDecision::Message(sent, message_key, outcome));
+            if Duration::ZERO < faults.delay {
+                self.observer.trace_mut().details_mut().delayed_sends.push(sent);
+            }
         }
     }
 

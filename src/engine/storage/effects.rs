@@ -173,7 +173,10 @@ impl Core {
         } else if is_faked && !(effect.withheld.is_empty() && effect.records.is_empty()) {
             self.disk_history().effects.push(effect);
         }
-        self.end_exposures(node, TraceKind::Synced);
+        // A faked sync makes nothing stable, and the exposures of a lying disk only accumulate.
+        if !is_faked {
+            self.end_exposures(node, TraceKind::Synced);
+        }
         misdirected_by
     }
 

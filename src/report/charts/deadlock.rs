@@ -14,10 +14,8 @@
 use super::{Chart, cell};
 use crate::{
     base::ids::{OpId, TxnId},
-    engine::{
-        events::operations::OpOutcome,
-        observe::work::{LockWait, Work, WorkNote},
-    },
+    causality::deadlocks::{Cycle, unbroken},
+    engine::observe::work::LockWait,
     report::{
         event_format::OperationFormatter,
         labels,
@@ -158,14 +156,7 @@ impl Deadlock {
 /// whether one of them is in the story.
 fn unbroken_cycle(run: &Run, steps: &[Step]) -> Option<(Vec<Waiter>, bool)> {
     let request = |op: OpId| run.history.iter().find(|entry| entry.op == op);
-    let is_stuck = |wait: &LockWait| request(wait.op).is_some_and(|entry| !has_succeeded(entry));
-    let (note, cycle): (&WorkNote, _) =
-        run.record().work.iter().find_map(|note| match &note.work {
-            Work::Deadlocked(cycle) if cycle.len() <= MEMBERS_MAX && cycle.iter().all(is_stuck) => {
-                Some((note, cycle))
-            }
-            _ => None,
-        })?;
+    let Cycle { note, waits: cycle } = unbroken(run).find(|it| it.waits.len() <= MEMBERS_MAX)?;
     let formatter = OperationFormatter::of(run);
     let mut waiters = Vec::new();
     let name = |wait: &LockWait| TxnId::from(wait.op).to_string();
@@ -186,8 +177,4 @@ fn unbroken_cycle(run: &Run, steps: &[Step]) -> Option<(Vec<Waiter>, bool)> {
     }
     let is_told = waiters.iter().any(|waiter| waiter.actions[0].0.is_some());
     Some((waiters, is_told))
-}
-
-fn has_succeeded(entry: &HistoryEntry) -> bool {
-    matches!(entry.ending, Some((_, OpOutcome::Ok(_))))
 }

@@ -99,6 +99,7 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
     if logged == 0 {
         return None;
     }
+    let beliefs: Vec<(Time, u64)> = points.iter().map(|(at, [risk, _])| (*at, *risk)).collect();
     replace_beliefs(run, &mut points);
     let series = |column: usize| -> Vec<(Time, u64)> {
         points.iter().map(|(at, both)| (*at, both[column])).collect()
@@ -120,10 +121,10 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
     }
     let panel = Panel { unit: "changes", tick_labels: TickLabels::Integers, curves };
     let svg = time_series::draw(run, &title, description, &[panel]);
-    let mut csv = "at_ns,not_synced,not_applied\n".to_owned();
+    let mut csv = "at_ns,not_synced,not_applied,not_on_disk\n".to_owned();
     for (at, [risk, behind]) in &points {
         let behind = if has_replica { behind.to_string() } else { String::new() };
-        _ = writeln!(csv, "{},{risk},{behind}", at.as_nanos());
+        _ = writeln!(csv, "{},{},{behind},{risk}", at.as_nanos(), level(&beliefs, *at));
     }
     Some(Chart { title, svg, csv })
 }
@@ -144,15 +145,17 @@ fn replace_beliefs(run: &Run, points: &mut Vec<(Time, [u64; 2])>) {
         return;
     }
 
-    let level = |counts: &Vec<(Time, u64)>, at: Time| {
-        counts[..counts.partition_point(|(since, _)| *since <= at)].last().map_or(0, |it| it.1)
-    };
     let times: BTreeSet<Time> = series.iter().flatten().map(|(at, _)| *at).collect();
     points.clear();
     for at in times {
         let risk = risks.iter().map(|risk| level(risk, at)).max().unwrap_or(0);
         points.push((at, [risk, level(behind, at)]));
     }
+}
+
+/// Returns the value of a step function at a time.
+fn level(counts: &[(Time, u64)], at: Time) -> u64 {
+    counts[..counts.partition_point(|(since, _)| *since <= at)].last().map_or(0, |it| it.1)
 }
 
 /// Adds a period for each change in the engine's log whose sync was faked. It ends with the node's next

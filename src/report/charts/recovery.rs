@@ -74,7 +74,7 @@ const REPLAYED: State = State { word: "replayed", colour: Colour::Green, class: 
 const LOST: State = State { word: "lost", colour: Colour::Red, class: "mark pale dashed" };
 const TORN: State = State { word: "torn", ..DAMAGED };
 const TRUNCATED: State = State { word: "truncated", ..LOST };
-const REFUSED: State = State { word: "not replayed: it refused to serve", ..LOST };
+const REFUSED: State = State { word: "not replayed", ..LOST };
 
 /// A record, or several that are left out.
 struct Cell {

@@ -87,7 +87,6 @@ pub(super) fn story(
         name: shown_name(result),
         violation: sanitize(&witness.sentence.replace('\n', " ")),
         file_crash,
-        method: None,
         ..Story::of_steps(steps)
     }
 }

@@ -18,6 +18,7 @@ use crate::{
         spans::Downtime,
     },
     engine::{
+        events::facts::Fact,
         faults::{DiskFault, FaultAction, FaultDuration},
         network::{Endpoint, LossReason, PartitionDirection},
     },
@@ -99,7 +100,14 @@ fn crash_text(wording: &Wording<'_>, crash: &Fault<'_>, down: &Downtime) -> Stri
         Some(step) => format!(" just before step {}", run.catalog.step(step)),
         None if down.forcing.is_some() => " during a sync".to_owned(),
         None if previous.is_some_and(|(_, it)| it.until == crash.entry.at) => {
-            " during its recovery".to_owned()
+            let mut now = run.signals.iter().filter(|it| it.at == crash.entry.at);
+            let has_recovered = now.any(|signal| {
+                matches!(signal.what, SignalKind::Stated(node, Fact::Recovered(_)) if node == down.node)
+                    && previous.is_some_and(|(_, it)| it.entry.event < signal.event)
+                    && signal.event <= crash.entry.event
+            });
+            if has_recovered { " at the end of its recovery" } else { " during its recovery" }
+                .to_owned()
         }
         None => String::new(),
     };

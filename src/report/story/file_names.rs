@@ -26,7 +26,12 @@ pub(super) fn describe_crash(crash: &FileCrash) -> String {
     if crash.changes.iter().all(|it| name_of(&it.change).is_none()) {
         return crash.describe();
     }
-    let kept = crash.changes.iter().filter(|it| it.fate == Fate::Kept);
+    // A page that was written twice is lost if its last write is.
+    let is_last = |(index, own): &(usize, &UnsyncedChange)| {
+        crash.changes[index + 1..].iter().all(|later| later.change != own.change)
+    };
+    let last = crash.changes.iter().enumerate().filter(is_last).map(|(_, change)| change);
+    let kept = last.filter(|it| it.fate == Fate::Kept);
     let torn = crash.changes.iter().filter(|it| matches!(it.fate, Fate::Torn { .. }));
     let lost = crash.changes.iter().filter(|it| it.fate == Fate::Lost);
     let groups: [(&str, Vec<&FileChange>); 3] = [

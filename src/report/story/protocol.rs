@@ -77,7 +77,7 @@ impl<'a> ProtocolSlice<'a> {
         worded.collect()
     }
 
-    fn is_required(&self, path: &Path) -> bool {
+    pub(super) fn is_required(&self, path: &Path) -> bool {
         self.slice.required.contains(&path.edge.to)
     }
 
@@ -214,7 +214,11 @@ impl<'a> ProtocolSlice<'a> {
             step.append(&format!(", but not event {event}"));
         }
         if let Some(committed_at) = self.commit_of(statement) {
-            step.append(&format!(", which it had prepared at {}", step.at.as_seconds_text(3)));
+            // A restart replays the write.
+            let mut all = turns.statements.iter();
+            let first = all.find(|it| (it.node, it.fact) == (statement.node, statement.fact));
+            let prepared_at = first.unwrap_or(statement).at.as_seconds_text(3);
+            step.append(&format!(", which it had prepared at {prepared_at}"));
             step.at = committed_at;
             step.marks[0].at = committed_at;
         } else {
@@ -290,7 +294,7 @@ impl<'a> ProtocolSlice<'a> {
             return None;
         }
         let unusual = if graph.is_repeated(receipt) || self.is_redelivered(receipt) {
-            Some(format!("{arrival} from {sender} again"))
+            Some(format!("{arrival} from {sender}{}", self.repetition_of(receipt)))
         } else {
             (graph.turns.is_late(receipt))
                 .then(|| format!("{arrival}, which {sender} had sent at {sent_at}"))
@@ -324,6 +328,17 @@ impl<'a> ProtocolSlice<'a> {
         let text = form.sentence(run, std::slice::from_ref(&mark));
         let step = Step::new(node_at(run, receipt.peer), &text, mark).in_event(end.event);
         Some(Candidate::on(path, step).in_form(form).implied_if(is_implied))
+    }
+
+    /// Returns the words for a repeated message. A client may have sent its request to another node first.
+    pub(super) fn repetition_of(&self, receipt: &TraceEntry) -> String {
+        let copies = self.graph.earlier_copies(receipt);
+        match copies.first() {
+            Some(first) if copies.iter().all(|copy| copy.who != receipt.who) => {
+                format!(", which had tried {} first", self.graph.run.catalog.endpoint(first.who))
+            }
+            _ => " again".to_owned(),
+        }
     }
 
     /// Returns whether the slice has a step, and that may stand for the message of a path. One that only
@@ -401,7 +416,8 @@ impl<'a> ProtocolSlice<'a> {
         let text = format!("{}'s {label}", run.catalog.endpoint(timer.who));
         let mark = Shape::Note(timer.who).mark(timer.at, &label);
         let step = Step::new(node_at(run, timer.who), &text, mark).in_event(timer.event);
-        let is_implied = !outputs.is_empty()
+        let is_deciding = self.graph.is_waiting && self.is_required(path);
+        let is_implied = !outputs.is_empty() && !is_deciding
             || !(self.graph.is_on_subject(timer.event) || self.is_required(path));
         Some(Candidate::on(path, step).implied_if(is_implied))
     }

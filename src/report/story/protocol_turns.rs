@@ -35,7 +35,8 @@ const RECORD_CHARS_MAX: usize = 32;
 const NEAR_DISTANCE: u32 = 2;
 
 impl ProtocolSlice<'_> {
-    /// Returns `None` for a first boot that is not cited, and whose messages no step receives. Only a cited turn lists its timers.
+    /// Returns `None` for a first boot that is not cited, and whose messages no step receives. A turn
+    /// lists its timers if it is cited, has done nothing else, or has put off a timeout that matters.
     pub(super) fn turn(&self, path: &Path, input: &TraceEntry) -> Option<Candidate> {
         let run = self.graph.run;
         let is_cited = path.edge.kind == EdgeKind::Cited;
@@ -63,7 +64,9 @@ impl ProtocolSlice<'_> {
         } else {
             let mut details = self.turn_details(input);
             let is_boot = input.kind == TraceKind::Boot;
-            if is_cited && !is_boot {
+            if (is_cited || details.is_empty()) && !is_boot
+                || self.graph.postpones_timeout(input.event)
+            {
                 details.extend(self.timers_set_by(input));
             }
             let reads = self.recovered_files(input);
@@ -86,8 +89,8 @@ impl ProtocolSlice<'_> {
         step.operation = run.operation(input).filter(|_| node_at(run, input.peer).is_none());
 
         let has_changes = !run.details().changed_by(input.event).is_empty();
-        let mut candidate =
-            Candidate::on(path, step).alone_if(has_changes || self.graph.is_sliced());
+        let is_needed = self.graph.is_sliced() || self.graph.is_waiting && self.is_required(path);
+        let mut candidate = Candidate::on(path, step).alone_if(has_changes || is_needed);
         let offset = sanitize(&format!("{} {occasion}", run.catalog.node(node))).len();
         candidate.request = self.request_of_input(input, offset);
         Some(candidate)
@@ -113,7 +116,15 @@ impl ProtocolSlice<'_> {
         match (input.kind, self.crash_before(input)) {
             (TraceKind::Boot, None) => "started".to_owned(),
             (TraceKind::Boot, Some(crash)) => {
-                match describe_lost_records(&self.graph.lost_records(crash)) {
+                let mut lost = self.graph.lost_records(crash);
+                for record in &mut lost {
+                    match run.details().caption(record.written) {
+                        Some(caption) if caption.contains('"') => record.text = caption.to_owned(),
+                        Some(caption) => record.text = format!("\"{caption}\""),
+                        None => {}
+                    }
+                }
+                match describe_lost_records(&lost) {
                     Some(lost) => format!("restarted without {lost}"),
                     None => "restarted".to_owned(),
                 }
@@ -173,7 +184,7 @@ impl ProtocolSlice<'_> {
         };
         let mut text = format!("received {content} from {}", run.catalog.endpoint(input.peer));
         if self.graph.is_repeated(input) {
-            text += " again";
+            text += &self.repetition_of(input);
         } else if let Some(send) = turns.send(input).filter(|_| turns.is_late(input)) {
             text += &format!(", sent at {}", send.at.as_seconds_text(3));
         }
@@ -284,7 +295,7 @@ impl ProtocolSlice<'_> {
     /// Returns each type of message that a turn sent, with the names of its receivers.
     fn receivers(&self, input: &TraceEntry) -> Vec<(u16, Vec<String>)> {
         let mut receivers: Vec<(u16, Vec<String>)> = Vec::new();
-        for send in self.sends(input) {
+        for send in self.sends(input).filter(|send| !self.is_routine(send, input)) {
             let receiver = self.graph.run.catalog.endpoint(send.peer);
             match receivers.iter_mut().find(|(label, _)| *label == send.label) {
                 Some((_, names)) if names.contains(&receiver) => {}
@@ -293,6 +304,23 @@ impl ProtocolSlice<'_> {
             }
         }
         receivers
+    }
+
+    /// Returns whether a slice needs a timer's turn for its changes, and no message of this type from it.
+    fn is_routine(&self, send: &TraceEntry, input: &TraceEntry) -> bool {
+        let graph = self.graph;
+        let is_told = |own: &TraceEntry| {
+            self.slice.vertices.keys().any(|vertex| match *vertex {
+                Vertex::Turn(end) | Vertex::InFlight(end, _) => graph.entry(end).cause == own.event,
+                Vertex::Fault(index) => {
+                    let entry = graph.faults.all[index].entry;
+                    [entry.event, entry.cause].contains(&own.event)
+                }
+                _ => false,
+            })
+        };
+        graph.is_in_series(input)
+            && !self.sends(input).filter(|it| it.label == send.label).any(is_told)
     }
 
     /// A later step that receives one of its messages says enough about a turn that has changes.

@@ -10,6 +10,7 @@
 
 use super::{
     and_list,
+    events::payload_text,
     responses::{Request, add_requests, name_of_request},
     step::{Halves, Mark},
 };
@@ -19,6 +20,7 @@ use crate::{
         faults::node_at,
         graph::{DISTANCE_MAX, Path, Vertex},
         protocol::states::STATE_DISTANCE_MAX,
+        trace::index_of,
     },
     report::{prelude::*, text::sanitize},
 };
@@ -405,7 +407,25 @@ fn merge_line(run: &Run, line: &[&Candidate], earlier: &[Vec<&Candidate>]) -> St
     if let count @ 2.. = line[0].count {
         let until = step.until.filter(|until| step.at + Duration::from_millis(1) <= *until);
         let end = until.map(|it| format!(", until {}", it.as_seconds_text(3))).unwrap_or_default();
-        step.append(&format!(" ({count} times{end})"));
+        let bound = if count < equal_inputs(run, line[0]) { "at least " } else { "" };
+        step.append(&format!(" ({bound}{count} times{end})"));
     }
     step
+}
+
+/// Counts the equal timers or messages in the run, from the first repetition of a step to its last. The
+/// selection may have passed over some of them.
+fn equal_inputs(run: &Run, repeated: &Candidate) -> usize {
+    let inputs = repeated.vertices.iter().filter_map(|vertex| match *vertex {
+        Vertex::Timer(event) | Vertex::Turn(event) | Vertex::Message(event) => index_of(run, event),
+        _ => None,
+    });
+    let Some((first, last)) = inputs.clone().min().zip(inputs.max()) else { return 0 };
+    let own = &run.entries[first];
+    let is_equal = |other: &&TraceEntry| {
+        (other.kind, other.who, other.peer, other.label) == (own.kind, own.who, own.peer, own.label)
+            && (own.kind == TraceKind::Timer || other.text == own.text)
+            && payload_text(run, other) == payload_text(run, own)
+    };
+    run.entries[first..=last].iter().filter(is_equal).count()
 }

@@ -166,15 +166,19 @@ fn rows<'a>(run: &Run, story: &'a Story) -> Vec<Row<'a>> {
         let colour = story.colour_of(step);
         let mut marks = step.marks.clone();
         for input in &step.inputs {
+            // Several nodes may share the step, and one may have got its message after another had acted.
+            let sender = input.shape.lanes()[0];
+            let is_senders = |own: &Mark| own.shape.lanes().first() == Some(&sender);
+            let follows_step = step.at < input.at
+                || 1 < step.marks.len() && step.at == input.at && is_senders(&step.marks[0]);
             if !drawn.iter().any(|mark| (mark.at, mark.shape) == (input.at, input.shape)) {
                 drawn.push(input);
-                match input.at <= step.at {
-                    true => insert_input(&mut rows, input, step),
-                    false => pending.push(Row::of(input, step, Colour::Grey)),
+                match follows_step {
+                    true => pending.push(Row::of(input, step, Colour::Grey)),
+                    false => insert_input(&mut rows, input, step),
                 }
             }
-            // Several nodes share the step, and this one got its message after the first had acted.
-            if step.at < input.at {
+            if follows_step {
                 let receiver = input.shape.lanes()[1];
                 let own = marks.extract_if(1.., |it| it.shape.lanes().first() == Some(&receiver));
                 pending.extend(own.map(|mark| Row::of(&mark, step, colour)));

@@ -15,8 +15,11 @@ use super::{
     step::{Mark, Shape},
 };
 use crate::{
-    base::ids::OpId,
-    causality::protocol::{ProtocolGraph, subjects::Subject},
+    base::ids::{OpId, TxnId},
+    causality::{
+        deadlocks::Cycle,
+        protocol::{ProtocolGraph, subjects::Subject},
+    },
     checkers::{FindingKind, Witness},
     engine::{
         network::Endpoint,
@@ -43,7 +46,10 @@ pub(super) fn steps(
     }
     let mut steps = Vec::new();
     if let Some(graph) = graph {
-        steps = undelivered_events(graph);
+        steps = match graph.deadlock {
+            Some(cycle) => lock_waits(run, cycle),
+            None => undelivered_events(graph),
+        };
         if steps.is_empty() {
             steps.extend(unsent_message(wording, graph));
         }
@@ -102,6 +108,21 @@ fn names_other_request(wording: &Wording<'_>, graph: &ProtocolGraph<'_>, reason:
         names_other |= 0 < digits;
     }
     names_other
+}
+
+/// Returns a step for each wait of a deadlock, at the time at which its cycle closed.
+fn lock_waits(run: &Run, Cycle { note, waits }: Cycle<'_>) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for (wait, next) in waits.iter().zip(waits.iter().cycle().skip(1)) {
+        let [waiter, holder] = [wait, next].map(|it| TxnId::from(it.op));
+        let reason = if wait.is_held { "held" } else { "had requested earlier" };
+        let predicate = format!(
+            "kept {waiter} waiting for the lock of key {}, which {holder} {reason}",
+            wait.key
+        );
+        steps.push(Step::of_node(run, note.node, note.at, &predicate).in_event(note.event));
+    }
+    steps
 }
 
 /// Returns whether a step tells the crash from which a node never returned.

@@ -156,8 +156,10 @@ fn balance_change(cents: i64) -> String {
 fn data_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
     let name = |key| describe_key(catalog, key);
     first_match! { catalog, value;
-        Saw { key, txn, by: Some(writer) } => format!("served {txn} the version of key {key} that {writer} wrote"),
-        Saw { key, txn, .. } => format!("served {txn} the initial version of key {key}"),
+        Saw { key, txn, by: Some(writer) } => {
+            format!("recorded that {txn} had read the version of key {key} that {writer} wrote")
+        },
+        Saw { key, txn, .. } => format!("recorded that {txn} had read the initial version of key {key}"),
         Happened { stream, version, adds, .. } => {
             format!("appended version {version} to account {stream}: {}", balance_change(adds))
         },

@@ -24,6 +24,12 @@ fn run(name: &str) -> String {
     run_scenario_text(1, name, &scenario(name))
 }
 
+fn run_seed(name: &str, seed: u32) -> String {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("story_{name}.ron"));
+    fs::write(path, scenario(name)).unwrap();
+    call(1, &format!("run ../story_{name}.ron@{seed}"))
+}
+
 /// Adds four faults to a system's scenario, with which its story no longer tells every fault.
 fn with_many_faults(text: &str) -> String {
     let jump = |nth| {
@@ -63,6 +69,75 @@ fn a_compensation_is_told_with_the_update_that_it_overwrites() {
     let steps =
         ["by -1 for saga 5", "by -1 for saga 8", "now 98, with the 100", "by +2 for saga 5"];
     assert_story(&run("overwriting_compensation"), &steps, &["saga 6"]);
+}
+
+#[test]
+fn a_stalled_run_has_the_waits_of_its_deadlock_and_no_earlier_transaction() {
+    let steps = [
+        "t5 waiting for the lock of key 2, which t8 held",
+        "t8 waiting for the lock of key 5, which t6 held",
+        "t6 waiting for the lock of key 0, which t5 held",
+    ];
+    assert_story(&run("deadlock_of_three"), &steps, &["(t3)"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_saga_that_never_ends_has_the_lost_events_for_which_the_broker_waits() {
+    let steps = ["broker crashed", "without its unsynced records", "held an event back"];
+    assert_story(&run("gap_in_the_broker"), &steps, &[]);
+}
+
+#[test]
+fn a_saga_that_ends_wrongly_has_the_timeout_that_turned_it() {
+    let steps = ["timer SagaTimeout", "saga 8 compensates", "inventory compensated"];
+    assert_story(&run_seed("charge_after_timeout", 5), &steps, &[]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replayed_write_has_the_time_at_which_it_was_first_prepared() {
+    let output = run_seed("locks_not_restored", 6);
+    assert_story(&output, &["(replayed from its log), which it had prepared at 1.342s"], &[]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_restart_does_not_hide_the_messages_of_later_requests() {
+    let steps = ["front1 crashed", "database crashed", "provider charged 78", "was lost"];
+    assert_story(&run("unexpired_reservation"), &steps, &["key 15"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_search_that_gives_up_keeps_the_needed_steps_that_it_has_found() {
+    let steps = ["n0 compacted its log", "n0 crashed", "n0 became the leader of term 2"];
+    assert_story(&run_seed("read_before_commit", 37), &steps, &[]);
+}
+
+#[test]
+fn the_first_failover_is_told_although_no_election_started_the_cluster() {
+    let steps = ["n1 lost its lease", "n3 became", "skipped the step CutTail"];
+    assert_story(&run_seed("uncut_tail", 12), &steps, &[]);
+}
+
+#[test]
+fn an_injected_delay_is_told_for_its_own_message() {
+    let output = run_scenario_text(0, "delay", &scenario("delay_beside_slow_link"));
+    assert!(output.contains("from r1 to r2 took 6.0ms") && !output.contains("15ms"), "{output}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_row_at_the_end_of_a_large_batch_is_not_told_as_unsent() {
+    let output = call(0, "run incidents/a_deleted_row_returns@3");
+    assert_story(&output, &["VIOLATED"], &["never sent"]);
+}
+
+#[test]
+fn a_count_of_some_repetitions_is_told_as_a_lower_bound() {
+    let output = call(0, "run idempotency_key/expiry_shorter_than_retries");
+    assert_story(&output, &["timer Timeout fired (at least 2 times"], &[]);
 }
 
 #[test]

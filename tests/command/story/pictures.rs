@@ -44,12 +44,12 @@ impl Reported {
         assert_in_order(&self.file("sequence.csv"), steps);
     }
 
-    /// Returns the number of records at risk at a time, in milliseconds.
+    /// Returns the number of records that the disk lacks at a time, in milliseconds.
     fn at_risk(&self, at: u64) -> u64 {
         let csv = self.file("at_risk.csv");
-        let rows = csv.lines().skip(1).map(|row| row.split(',').map_while(|it| it.parse().ok()));
+        let rows = csv.lines().skip(1).map(|row| row.split(',').filter_map(|it| it.parse().ok()));
         let rows = rows.map(Vec::<u64>::from_iter);
-        rows.take_while(|row| row[0] <= at * 1_000_000).last().map_or(0, |row| row[1])
+        rows.take_while(|row| row[0] <= at * 1_000_000).last().map_or(0, |row| row[row.len() - 1])
     }
 }
 
@@ -188,7 +188,8 @@ fn a_torn_tail_is_told_with_its_truncation() {
 #[test]
 fn each_crash_during_a_recovery_has_its_replay_and_the_chart_their_whole_length() {
     let run = Reported::of(0, "again", &scenario("crashes_in_recovery"), "");
-    let (crash, replay) = ("crashed during its recovery", "restarted, and replayed records 1 to 3");
+    let crash = "crashed at the end of its recovery";
+    let replay = "restarted, and replayed records 1 to 3";
     run.assert_shows(&["crashed and was down", replay, crash, replay, crash, replay, "read key 0"]);
     let chart = run.file("at_risk.svg");
     assert!(chart.contains("down for 150ms (3 crashes)") && !chart.contains("down for 50ms"));

@@ -90,7 +90,8 @@ impl Printed {
         let rows = read("sequence.csv").unwrap_or_default();
         let row = |line: &str| {
             let cells: Vec<&str> = line.splitn(5, ',').collect();
-            let (from, label) = (cells[2].to_owned(), cells[4].to_owned());
+            let from = cells[2].to_owned();
+            let label = cells[4].to_owned();
             Row { step: cells[0].parse().ok(), at: cells[1].parse().unwrap(), from, label }
         };
         Some(Self {
@@ -233,7 +234,8 @@ fn generate(seed: u64) -> String {
     }
     let mut faults = Vec::new();
     for index in 0..below(4) {
-        let (node, span) = (nodes[below(nodes.len())], 20 + below(300));
+        let node = nodes[below(nodes.len())];
+        let span = 20 + below(300);
         let action = match below(7) {
             0 => format!(r#"Pause(node: "{node}", for: "{span}ms")"#),
             1 if 1 < nodes.len() => {

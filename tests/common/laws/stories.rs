@@ -18,6 +18,8 @@ use std::collections::BTreeMap;
 
 /// The median story has at most this many steps. A story that needs more has them all.
 const MEDIAN_STEPS_MAX: usize = 14;
+/// Nineteen in twenty stories have at most this many.
+const LONG_STEPS_MAX: usize = 40;
 /// The number of stories below which the shares of long stories and of excuses are mostly chance.
 const SAMPLE_MIN: usize = 40;
 
@@ -76,10 +78,12 @@ pub(crate) fn objections(outcomes: &[Outcome]) -> Vec<String> {
 
     let mut objections: Vec<String> = outcomes.iter().flat_map(|it| it.breaches.clone()).collect();
     let sample = stories.max(SAMPLE_MIN);
-    let long = outcomes.iter().filter(|outcome| MEDIAN_STEPS_MAX < outcome.steps).count();
-    if long > allowance(50, sample) {
-        objections
-            .push(format!("{long} of {stories} stories have more than {MEDIAN_STEPS_MAX} steps"));
+    for (steps_max, percent_max) in [(MEDIAN_STEPS_MAX, 50), (LONG_STEPS_MAX, 5)] {
+        let long = outcomes.iter().filter(|outcome| steps_max < outcome.steps).count();
+        if long > allowance(percent_max, sample) {
+            objections
+                .push(format!("{long} of {stories} stories have more than {steps_max} steps"));
+        }
     }
     for (excuse, count) in excuses {
         // Per 100 stories. Most planted bugs of `tests/protocols` are races, which need jitter.

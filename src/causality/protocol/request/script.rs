@@ -17,8 +17,7 @@ use crate::{
         faults::{Fault, FaultKind, Faults},
         prelude::*,
     },
-    engine::events::{custom::CustomType as _, facts::Fact},
-    vocabulary::{patterns::Leads, raft::Elected},
+    engine::events::facts::Fact,
 };
 
 const REQUESTS_MAX: usize = 5;
@@ -135,11 +134,8 @@ impl<'a> ProtocolGraph<'a> {
     fn takeover(&self, fault: &Fault<'_>) -> Option<Vertex> {
         let mut later = self.turns.statements.iter().filter(|it| fault.entry.at < it.at);
         let start = later.find(|it| match self.run.signals[it.signal].what {
-            SignalKind::Stated(_, Fact::Own { kind, .. }) => {
-                [Elected::INFO.kind, Leads::INFO.kind].contains(&kind)
-            }
             SignalKind::Stated(_, Fact::Recovered(_)) => boot_of(&self.turns, it).is_none(),
-            _ => false,
+            _ => it.is_election(self.run),
         });
         start.filter(|_| is_outage(fault)).map(|start| Vertex::Fact(start.signal))
     }

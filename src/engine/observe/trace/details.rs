@@ -103,6 +103,8 @@ pub(crate) struct RunDetails {
     pub(crate) broken_assumption: Option<&'static str>,
     /// Whether a script leaves nothing to chance, as that of a shrunk run does.
     pub(crate) is_scripted: bool,
+    /// The sends that an injected delay has hit, in order.
+    pub(crate) delayed_sends: Vec<EventId>,
     /// The number of requests that the scenario lists one by one.
     pub(crate) listed_requests: usize,
     /// Whether a script decides the latency of some messages.
@@ -244,6 +246,7 @@ impl RunDetails {
         self.host_notes.clear();
         self.last_reads.clear();
         self.captions.clear();
+        self.delayed_sends.clear();
         self.file_reads.clear();
         self.has_wrecked_node = false;
     }

@@ -31,6 +31,9 @@ struct Config {
     pings: u32,
     /// Whether the node that stores the value also creates a file, which prevents a replay.
     uses_file: bool,
+    /// Whether the node that asks counts its ticks instead of reading its clock.
+    #[serde(default)]
+    counts: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,7 +81,8 @@ impl Protocol for Teller {
 
     fn on_timer(&mut self, _: Tick, ctx: &mut Ctx<'_, Self>) {
         self.ticks += 1;
-        if is_due(ctx) {
+        let asks = if ctx.config().counts { self.ticks == ctx.config().pings } else { is_due(ctx) };
+        if asks {
             ctx.send(NodeId(1), Message::Ask);
         } else {
             ctx.send(NodeId(1), Message::Ping);
@@ -115,10 +119,14 @@ fn is_due(ctx: &mut Ctx<'_, Teller>) -> bool {
 }
 
 fn story(pings: u32, uses_file: bool) -> Story {
+    story_with(&format!("pings: {pings}, uses_file: {uses_file}"))
+}
+
+fn story_with(settings: &str) -> Story {
     let text = format!(
         r#"Scenario(
             title: "A value is told long after it was stored",
-            protocol: Teller(pings: {pings}, uses_file: {uses_file}),
+            protocol: Teller({settings}),
             run: (for: "10s"),
         )"#
     );
@@ -145,6 +153,15 @@ fn a_slice_has_the_step_whose_field_was_read_and_none_of_those_in_between() {
             "n3 received Value(7) from n2: seen 0 → 7",
         ]
     );
+}
+
+#[test]
+fn a_series_of_needed_timers_is_told_by_its_ends_and_without_its_messages() {
+    let story = story_with("pings: 12, uses_file: false, counts: true");
+    let texts = texts(&story);
+    let ticks = ["0 → 1", "10 → 11", "11 → 12"];
+    assert_eq!(texts[2..5], ticks.map(|it| format!("n3 handled its timer Tick: ticks {it}")));
+    assert_eq!(texts.len(), 7, "{texts:#?}");
 }
 
 #[test]
