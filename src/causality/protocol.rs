@@ -160,7 +160,8 @@ impl<'a> ProtocolGraph<'a> {
                 Slice::of(roots, &|path| self.edges(path))
             }
         };
-        required.into_iter().for_each(|vertex| slice.require(vertex));
+        let skips = self.omitted_steps().into_iter().map(|edge| edge.to);
+        required.into_iter().chain(skips).for_each(|vertex| slice.require(vertex));
         (slice, method)
     }
 

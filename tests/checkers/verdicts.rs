@@ -315,7 +315,9 @@ fn rewording_trace_and_witness_text_does_not_change_the_violation_chart() {
             let chart = charts::all(run, &plan).into_iter().find(|(name, _)| *name == "violation");
             let csv = chart.expect("the run has a violation chart").1.csv;
             let uncited = csv.split_inclusive('\n').filter(|row| row.trim_end().ends_with(','));
-            uncited.filter(|row| !row.contains(" was lost")).collect()
+            uncited
+                .filter(|row| !row.contains(" was lost") && !row.contains(" was blocked"))
+                .collect()
         };
         let before = chart(&run);
         assert!(before.contains(expected), "{name}: {before}");

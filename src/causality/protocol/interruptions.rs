@@ -246,7 +246,7 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// Returns the records that a crash has lost. A built-in protocol expects to lose many, so only
-    /// those of the witness's subjects and of its slice count. If neither names any, those of the turns
+    /// those of the witness's subjects and of its slice count. If no crash has lost one, those of the turns
     /// that have omitted a step do.
     pub(crate) fn lost_records(&self, crash: EventId) -> Vec<LostRecord> {
         let is_users = self.run.catalog.is_users || self.run.catalog.runs_program;
@@ -263,7 +263,7 @@ impl<'a> ProtocolGraph<'a> {
                 || subjects.iter().any(|subject| subject.is_request() && needed.contains(subject))
                 || turn.is_some_and(|it| self.sliced.is_ok_and(|sliced| sliced.needs(it.event)))
         });
-        if lost.is_empty() && !self.is_sliced() {
+        if !self.is_sliced() && lost.is_empty() && !self.has_lost_own_record() {
             let skipping: Set<EventId> = omitted(self.run)
                 .filter_map(|it| Some(self.turns.input(it.event)?.event))
                 .collect();
@@ -272,6 +272,12 @@ impl<'a> ProtocolGraph<'a> {
             lost.retain(|record| turn(record).is_some_and(|it| skipping.contains(&it.event)));
         }
         lost
+    }
+
+    fn has_lost_own_record(&self) -> bool {
+        let crashes = self.faults.lasting().map(|(_, fault)| fault.entry.event);
+        let mut lost = crashes.flat_map(|crash| self.run.details().lost_in(crash));
+        lost.any(|record| self.concerns(self.turns.subjects(record.written)))
     }
 
     /// Returns the next crash of the node that stated a fact.
@@ -333,7 +339,7 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// Returns an edge to one skip of each omitted step.
-    fn omitted_steps(&self) -> Vec<Edge> {
+    pub(super) fn omitted_steps(&self) -> Vec<Edge> {
         let mut edges = Vec::new();
         for (label, _) in (0..).zip(self.run.catalog.steps) {
             let skips = omitted(self.run).filter(|it| it.label == label && it.at <= self.horizon);

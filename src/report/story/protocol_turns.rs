@@ -118,10 +118,8 @@ impl ProtocolSlice<'_> {
             (TraceKind::Boot, Some(crash)) => {
                 let mut lost = self.graph.lost_records(crash);
                 for record in &mut lost {
-                    match run.details().caption(record.written) {
-                        Some(caption) if caption.contains('"') => record.text = caption.to_owned(),
-                        Some(caption) => record.text = format!("\"{caption}\""),
-                        None => {}
+                    if let Some(caption) = run.details().caption(record.written) {
+                        record.text = format!("\"{}\"", caption.replace('"', "'"));
                     }
                 }
                 match describe_lost_records(&lost) {
