@@ -88,6 +88,9 @@ fn is_in_trace(run: &Run, line: &Line) -> bool {
     let is_id =
         |word: &&str| word.strip_prefix(['t', 'o']).is_some_and(|it| it.parse::<u32>().is_ok());
     match line.words().find(is_id).filter(|_| names_subject && !line.text.contains("restarted")) {
+        Some(subject) if line.text.contains(" never sent ") => {
+            line.at == millis(run.end.end) && !was_sent(run, line, subject)
+        }
         // The trace calls a request `o3` even if it begins the transaction `t3`.
         Some(subject) if line.text.contains("received the request") => {
             texts.contains(&subject.replace('t', "o"))
@@ -96,6 +99,17 @@ fn is_in_trace(run: &Run, line: &Line) -> bool {
         // A step that never came stands at the end, and a lasting delay at the start.
         None => !texts.is_empty() || [0, millis(run.end.end)].contains(&line.at),
     }
+}
+
+/// Returns whether the trace has the message of a line such as `n3 never sent Ship to n2 for o95`.
+fn was_sent(run: &Run, line: &Line, subject: &str) -> bool {
+    run.entries.iter().filter(|entry| entry.kind == TraceKind::Send).any(|send| {
+        let [from, to] = [send.who, send.peer].map(|end| run.catalog.endpoint(end));
+        let mut words = send.text.split(|symbol: char| !symbol.is_alphanumeric());
+        let message = words.next().unwrap_or_default();
+        line.text.contains(&format!("{from} never sent {message} to {to} "))
+            && words.any(|word| word == subject)
+    })
 }
 
 /// Returns the requests and faults of a run that its story lacks.

@@ -157,9 +157,8 @@ impl Replay {
             let node = self.turns[index].node;
             let input = self.input_in(experiment.start, &outcome, index);
             let Some(input) = input.filter(|_| self.is_ready_for(&cluster, index)) else {
-                if experiment.change.is_none() {
-                    return None;
-                }
+                // Only a change may prevent a kept turn.
+                experiment.change?;
                 outcome.outputs.insert(index, Output { signals: fired, ..Output::default() });
                 continue;
             };
