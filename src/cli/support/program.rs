@@ -48,7 +48,8 @@ pub(crate) struct ProgramArguments {
     program: Option<CommandLine>,
 
     /// The wall-clock time that the program may take for one event; by default it has 5s, without
-    /// the time for which it waits for a processor. A traced program's time is always processor time.
+    /// the time for which it waits for a processor. For a traced program, it limits processor time
+    /// and simulated waiting.
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout,
           help_heading = "Your own code")]
     program_timeout: Option<Duration>,
