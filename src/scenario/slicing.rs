@@ -14,9 +14,11 @@
 
 mod absences;
 mod goal;
+mod isolation;
 mod search;
 
 pub(crate) use absences::Absence;
+pub(crate) use isolation::{Job, set_isolator};
 
 use super::run::{PANIC, Run};
 use crate::{
@@ -31,7 +33,8 @@ use crate::{
     },
     scenario::prelude::*,
 };
-use goal::Goal;
+use goal::{Goal, Target};
+use isolation::isolated;
 use search::{Needed, Search};
 use std::{
     panic::AssertUnwindSafe,
@@ -85,6 +88,8 @@ pub(crate) enum Unsliced {
     ReplayDiffers,
     /// The run is not recorded in full, or its simulation offers no replay.
     NoReplay,
+    /// A handler has not returned from an experiment, for this violation or an earlier one.
+    Hangs,
     Disabled,
 }
 
@@ -98,6 +103,7 @@ impl Unsliced {
             Self::TooLong => "too_long",
             Self::ReplayDiffers => "replay_differs",
             Self::NoReplay => "no_replay",
+            Self::Hangs => "hangs",
             Self::Disabled => "disabled",
         }
     }
@@ -176,9 +182,7 @@ impl Run {
         let slicer = slicer.filter(|_| !cfg!(playground_module)).ok_or(Unsliced::NoReplay)?;
         let violation = slicer.violations.iter().find(|it| it.property == property);
         let violation = violation.ok_or(Unsliced::NoReplay)?;
-        let sliced = violation
-            .sliced
-            .get_or_init(|| as_experiments(self.seed, || slice(self, &slicer.source, violation)));
+        let sliced = violation.sliced.get_or_init(|| slice(self, &slicer.source, violation));
         sliced.as_ref().map_err(|reason| *reason)
     }
 }
@@ -204,9 +208,18 @@ fn slice(run: &Run, source: &ReplaySource, violation: &Violation) -> Result<Slic
         turns_max: TURNS_MAX,
         invariant: is_invariant.then_some(property),
     };
+    let source = source.clone();
+    let target = Target::of(run, result, violation.checker.clone());
+    isolated(move || as_experiments(extent.seed, || make_experiments(&source, extent, &target)))
+}
+
+fn make_experiments(
+    source: &ReplaySource,
+    extent: Extent,
+    target: &Target,
+) -> Result<Sliced, Unsliced> {
     let mut replay = Replay::of(source, extent)?;
-    let checker = violation.checker.as_ref().map(|new| new());
-    let goal = Goal::of(run, (result, witness), checker, &mut replay)?;
+    let goal = Goal::of(target, &mut replay)?;
     let mut search = Search::new(replay, goal);
     let kept = match search.needed_turns()? {
         Needed::All(kept) => kept,

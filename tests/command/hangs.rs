@@ -430,24 +430,47 @@ fn a_stack_overflow_prints_its_seed() {
     }
 }
 
+fn sleeper(habit: &str) -> String {
+    format!(r#"Scenario(title: "t", protocol: Sleeper(handler: {habit}), run: (for: "1s"))"#)
+}
+
 #[cfg(unix)]
 #[test]
-fn an_experiment_that_does_not_return_is_no_failure_of_the_run_and_can_be_turned_off() {
-    for (habit, expected) in [("Blocks", Some(3)), ("Recurses", None)] {
-        let scenario = format!(
-            r#"Scenario(title: "t", protocol: Sleeper(handler: {habit}), run: (for: "1s"),
-                expect: Violates("asleep"))"#
-        );
-        let folder = Folder::new(&format!("experiment{habit}"), &scenario);
-        let line = format!("run stuck.ron@7 {LIMIT}");
-        let (code, text) = folder.run(&line);
-        assert!(code == expected && text.contains("an experiment for the story"), "{text}");
-        assert!(text.contains("set SPLITBRAIN_EXPERIMENTS=0"), "{text}");
-
-        let output = folder.command(&line).env("SPLITBRAIN_EXPERIMENTS", "0").output().unwrap();
-        let (code, text) = flattened(&output);
-        assert!(code == Some(0) && text.contains("is greeted false → true"), "{text}");
+fn an_experiment_that_hangs_costs_a_command_only_the_slice() {
+    let folder = Folder::new("experiment", &sleeper("BlocksWithTheLocksOfOutput"));
+    for (command, expected) in [
+        ("run stuck.ron@7", "is greeted false → true"),
+        ("run stuck.ron@7 -f json", r#""hangs""#),
+        ("sweep stuck.ron -n 3", "is greeted false → true"),
+    ] {
+        let (code, text) = folder.run(&format!("{command} {LIMIT}"));
+        assert!(code == Some(1) && text.contains(expected), "{command}: {text}");
+        let warnings = text.matches("experiment for the story has not returned after 600ms");
+        assert_eq!(warnings.count(), 1, "{text}");
     }
+}
+
+#[test]
+fn an_experiment_that_hangs_costs_a_test_only_the_slice() {
+    let registry = registry();
+    let sweep = Sweep::text(&registry, sleeper("Blocks")).seeds(7..=8);
+    let error = sweep.handler_timeout(WallTime::from_millis(600)).run().unwrap_err();
+    assert_eq!(error.failures()[0].property(), "asleep", "{error}");
+}
+
+#[cfg(unix)]
+#[test]
+fn an_experiment_that_overflows_its_stack_is_named_and_can_be_turned_off() {
+    let folder = Folder::new("experiment_overflow", &sleeper("Recurses"));
+    let line = "run stuck.ron@7 -f json";
+    let (code, text) = folder.run(line);
+    assert!(code.is_none() && text.contains("stuck@7: seed 7: stack overflow"), "{text}");
+    assert!(text.contains("an experiment for the story"), "{text}");
+    assert!(text.contains("set SPLITBRAIN_EXPERIMENTS=0"), "{text}");
+
+    let output = folder.command(line).env("SPLITBRAIN_EXPERIMENTS", "0").output().unwrap();
+    let (code, text) = flattened(&output);
+    assert!(code == Some(1) && text.contains(r#""disabled""#), "{text}");
 }
 
 /// A workload with renames makes the loader open the engine, to see whether it has `batch`.

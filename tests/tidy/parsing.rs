@@ -65,6 +65,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("report/screen", "explanation", "a user's checker has only its note"),
     ("scenario/custom_history", "expand_citations", "its released signature has no finding"),
     ("scenario/run", "is_program_failure", "a panic has only its message"),
+    ("scenario/slicing/goal", "named_requests", "a user's invariant has only its message"),
     ("search/export", "without_numbers", "an exported path has only the text of a message"),
     ("search/fingerprint/shape", "", "fingerprints are released, and a user's checker has no kind"),
     ("search/race/attempt", "kind_of_exception", "a program's exception has only its message"),

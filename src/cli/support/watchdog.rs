@@ -15,6 +15,7 @@
 #![expect(clippy::disallowed_types, reason = "threads register with the watchdog")]
 
 mod command;
+mod experiments;
 mod overflow;
 
 pub(crate) use command::{WatchdogArguments, on_hang, watch_command};
@@ -30,12 +31,12 @@ use crate::{
     base::{ids::Seed, time},
     cli::exit::Code,
     engine::sim::progress::{self, Author, HANG_PREFIX, INTERNAL_HANG_PREFIX, Position, Pulse},
-    scenario::slicing::disable_experiments,
+    scenario::slicing::{disable_experiments, set_isolator},
 };
 use std::{
     cell::RefCell,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         mpsc::{Receiver, RecvTimeoutError},
     },
     time::Duration,
@@ -50,9 +51,12 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A longer gap between two samples means that the process was suspended, as by a debugger.
 const SAMPLE_GAP_MAX: Duration = Duration::from_secs(2);
 
+/// The usual stack of a main thread, for a thread that runs the user's code in its place.
+pub(crate) const STACK_BYTES: usize = 8 << 20;
+
 /// The help for an experiment that hangs or overflows its stack.
-pub(crate) const EXPERIMENT_HELP: &str = "experiments call handlers in states that the run did not \
-                                          have; set SPLITBRAIN_EXPERIMENTS=0 to do without them";
+const EXPERIMENT_HELP: &str = "experiments call handlers in states that the run did not have; \
+                               set SPLITBRAIN_EXPERIMENTS=0 to do without them";
 
 /// Code that has not returned.
 #[derive(Clone, Debug)]
@@ -70,7 +74,6 @@ impl Hang {
     pub(crate) fn message(&self) -> String {
         let prefix = match self.author {
             _ if self.is_cut_short => "interrupted: ",
-            Author::User if self.position.is_in_experiment => "",
             Author::User => HANG_PREFIX,
             Author::Splitbrain => INTERNAL_HANG_PREFIX,
         };
@@ -80,7 +83,6 @@ impl Hang {
     pub(crate) fn code(&self) -> Code {
         match self.author {
             _ if self.is_cut_short => Code::Interrupted,
-            Author::User if self.position.is_in_experiment => Code::Inconclusive,
             Author::User => Code::NotAsExpected,
             Author::Splitbrain => Code::OurBug,
         }
@@ -101,6 +103,8 @@ pub(crate) struct Watchdog {
     has_detailed_workers: bool,
     threads: Mutex<Vec<Watched>>,
     reporter: command::ReporterSlot,
+    /// Is set once an experiment has hung. Each further one could cost the whole limit again.
+    hung_experiment: OnceLock<()>,
 }
 
 struct Watched {
@@ -126,11 +130,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Watchdog {
     pub(crate) fn new(limit: Option<time::Duration>, has_detailed_workers: bool) -> Arc<Self> {
         install_fault_handler();
+        set_isolator(experiments::isolate);
         if std::env::var_os("SPLITBRAIN_EXPERIMENTS").is_some_and(|value| value == "0") {
             disable_experiments();
         }
         let threads = Mutex::default();
-        Arc::new(Self { limit, has_detailed_workers, threads, reporter: Mutex::default() })
+        let (reporter, hung_experiment) = Default::default();
+        Arc::new(Self { limit, has_detailed_workers, threads, reporter, hung_experiment })
     }
 
     /// Watches the calling thread, in detail, until the result is dropped.

@@ -5,7 +5,7 @@
 
 use super::{Failure, ScenarioSource, Sweep, SweepError};
 use crate::{
-    cli::support::watchdog::{EXPERIMENT_HELP, Hang, Watchdog},
+    cli::support::watchdog::{Hang, STACK_BYTES, Watchdog},
     scenario::load::Override,
     search::{fingerprint::PANIC, summary::run_command},
 };
@@ -13,9 +13,6 @@ use std::{
     sync::{Arc, mpsc::channel},
     thread,
 };
-
-/// The usual stack of a main thread, which the caller may be on.
-const STACK_BYTES: usize = 8 << 20;
 
 impl Sweep<'_> {
     pub(super) fn run_watched(&self) -> Result<(), SweepError> {
@@ -57,11 +54,6 @@ impl Sweep<'_> {
 
     /// `sets` are the overrides of the scenario that hangs.
     fn describe_hang(&self, hang: &Hang, sets: &[Override]) -> SweepError {
-        if hang.position.is_in_experiment {
-            let summary =
-                format!("{}: {}\nhelp      {EXPERIMENT_HELP}\n", hang.address(), hang.message());
-            return SweepError { summary, failures: Vec::new() };
-        }
         let help = "help      if that code is only slow, raise `.handler_timeout(…)`\n";
         let Some(seed) = hang.seed.map(|seed| seed.0) else {
             let summary = format!("{}: while loading, {}\n{help}", self.name(), hang.message());

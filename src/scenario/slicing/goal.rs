@@ -2,16 +2,17 @@
 //!
 //! ```text
 //!   panic       the last turn panics with the same words
-//!   invariant   it is false, the cited turns are taken, and each turn answers the same requests
+//!   invariant   it is false and names the same requests, the cited turns are taken, and each turn
+//!               answers the same requests
 //!   checker     it reports the same kind of failure, and cites the same requests and turns
 //! ```
 //!
 //! Numbers may differ, because a turn that is left out may have raised a counter.
 
-use super::Unsliced;
+use super::{NewChecker, Unsliced};
 use crate::{
     base::{ids::EventId, table::Set},
-    checkers::{EndOfRun, Witness, is_built_in},
+    checkers::{EndOfRun, is_built_in},
     engine::{
         events::signal::Signal,
         observe::trace::TraceKind,
@@ -28,6 +29,30 @@ use crate::{
     },
 };
 
+/// A violation, with all that experiments need to know of its run.
+pub(super) struct Target {
+    result: CheckResult,
+    /// `None` for an invariant or a panic.
+    checker: Option<NewChecker>,
+    end: RunSummary,
+    /// The events that invoke or end a request, in order.
+    request_events: Vec<EventId>,
+}
+
+impl Target {
+    pub(super) fn of(run: &Run, result: &CheckResult, checker: Option<NewChecker>) -> Self {
+        let of_clients =
+            run.entries.iter().filter(|it| matches!(it.kind, TraceKind::Invoke | TraceKind::End));
+        let request_events = of_clients.map(|entry| entry.event).collect();
+        Self { result: result.clone(), checker, end: run.end, request_events }
+    }
+
+    fn cited_requests(&self, evidence: &Evidence) -> Vec<EventId> {
+        let cited = evidence.events.iter().copied();
+        cited.filter(|event| self.request_events.binary_search(event).is_ok()).collect()
+    }
+}
+
 pub(super) struct Goal {
     judge: Judge,
     /// The turns that every slice has.
@@ -37,8 +62,8 @@ pub(super) struct Goal {
 enum Judge {
     /// With the words of its message.
     Panic(String),
-    /// With the words of its message, if its fingerprint depends on them.
-    Invariant(Option<String>),
+    /// With the words of its message, if its fingerprint depends on them, and the requests that it names.
+    Invariant(Option<String>, Vec<u32>),
     Checker(CheckerJudge, Evidence),
 }
 
@@ -59,12 +84,11 @@ struct Evidence {
 
 impl Goal {
     /// Fails unless the replay of all turns shows the run's violation.
-    pub(super) fn of(
-        run: &Run,
-        (result, witness): (&CheckResult, &Witness),
-        checker: Option<Box<dyn Checker>>,
-        replay: &mut Replay,
-    ) -> Result<Self, Unsliced> {
+    pub(super) fn of(target: &Target, replay: &mut Replay) -> Result<Self, Unsliced> {
+        let result = &target.result;
+        let Verdict::Violated(witness) = &result.verdict else {
+            unreachable!("only a violation is sliced")
+        };
         let last = replay.turns().len() - 1;
         let only_last = Set::from_iter([last]);
         let whole = Experiment { start: last, kept: &only_last, change: None, lists_fields: false };
@@ -72,11 +96,16 @@ impl Goal {
 
         let judge = if result.property == PANIC {
             Judge::Panic(words(outcome.panic.as_ref().ok_or(Unsliced::ReplayDiffers)?))
-        } else if let Some(checker) = checker {
+        } else if let Some(new_checker) = &target.checker {
+            let checker = new_checker();
             let now = replay.turns()[last].at;
             let outcome_of_run = StopReason::LimitReached;
-            let end =
-                RunSummary { outcome: outcome_of_run, quiet_at: now, progress_at: now, ..run.end };
+            let end = RunSummary {
+                outcome: outcome_of_run,
+                quiet_at: now,
+                progress_at: now,
+                ..target.end
+            };
             let is_users = !is_built_in(result.property);
             let mut judge = CheckerJudge { checker, property: result.property, end, is_users };
             let signals = replay.signals(&whole, &outcome);
@@ -88,14 +117,15 @@ impl Goal {
             };
             let recorded = judge.evidence_of(result).expect("the property is violated");
             if evidence.kind != recorded.kind
-                || cited_requests(run, &evidence) != cited_requests(run, &recorded)
+                || target.cited_requests(&evidence) != target.cited_requests(&recorded)
             {
                 return Err(Unsliced::ReplayDiffers);
             }
             Judge::Checker(judge, evidence)
         } else {
             let (_, message) = outcome.violation.ok_or(Unsliced::ReplayDiffers)?;
-            Judge::Invariant(result.failure_kind().is_none().then(|| words(&message)))
+            let wanted = result.failure_kind().is_none().then(|| words(&message));
+            Judge::Invariant(wanted, named_requests(&message))
         };
 
         let cited: Vec<EventId> = match &judge {
@@ -115,10 +145,13 @@ impl Goal {
         match &mut self.judge {
             Judge::Panic(wanted) => outcome.panic.as_ref().is_some_and(|it| words(it) == *wanted),
             // An invariant need not cite requests, and another one could take the place of the run's.
-            Judge::Invariant(wanted) => outcome.violation.as_ref().is_some_and(|(_, message)| {
+            Judge::Invariant(wanted, requests) => {
+                let Some((_, message)) = &outcome.violation else { return false };
                 wanted.as_ref().is_none_or(|wanted| words(message) == *wanted)
-                    && (experiment.change.is_some() || replay.has_same_responses(outcome))
-            }),
+                    && (experiment.change.is_some()
+                        || named_requests(message) == *requests
+                            && replay.has_same_responses(outcome))
+            }
             Judge::Checker(judge, wanted) => {
                 let signals = replay.signals(experiment, outcome);
                 // An added message may do the work of a cited turn, and that prevents nothing.
@@ -155,13 +188,6 @@ impl CheckerJudge {
     }
 }
 
-/// Returns the cited events that invoke or end a request.
-fn cited_requests(run: &Run, evidence: &Evidence) -> Vec<EventId> {
-    let entries = evidence.events.iter().filter_map(|event| run.entry(*event));
-    let of_clients = entries.filter(|it| matches!(it.kind, TraceKind::Invoke | TraceKind::End));
-    of_clients.map(|entry| entry.event).collect()
-}
-
 /// Returns the turn that begins with an event, or whose response ends a request with it.
 fn turn_of(replay: &Replay, event: EventId) -> Option<usize> {
     let own = replay.turns().iter().position(|turn| turn.event == event);
@@ -171,4 +197,10 @@ fn turn_of(replay: &Replay, event: EventId) -> Option<usize> {
 /// Returns the letters of a message, which stay the same when its numbers change.
 fn words(message: &str) -> String {
     message.chars().filter(|letter| letter.is_alphabetic()).collect()
+}
+
+/// Returns the numbers of the requests that a message names, as in `o11`.
+fn named_requests(message: &str) -> Vec<u32> {
+    let words = message.split(|symbol: char| !symbol.is_alphanumeric());
+    words.filter_map(|word| word.strip_prefix('o')?.parse().ok()).collect()
 }

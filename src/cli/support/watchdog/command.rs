@@ -3,7 +3,7 @@
 //! A command that has results to keep leaves a report with [`on_hang`]. That report may run the
 //! user's code again, so it is watched too; if it hangs as well, one line remains.
 
-use super::{CURRENT, EXPERIMENT_HELP, Hang, USERS_LIMIT, Watchdog, lock};
+use super::{CURRENT, Hang, STACK_BYTES, USERS_LIMIT, Watchdog, lock};
 use crate::{
     base::time::Duration,
     cli::{
@@ -23,9 +23,6 @@ use std::{
     },
     thread,
 };
-
-/// A report may run the user's code, so it gets the usual stack of a main thread.
-const REPORT_STACK_BYTES: usize = 8 << 20;
 
 /// Passes a hang to the thread that holds the command's report, which replies with the exit code.
 pub(super) type ReporterSlot = Mutex<Option<Sender<(Hang, Sender<Code>)>>>;
@@ -90,8 +87,7 @@ fn supervise(
 
 fn report(environment: &Environment<'_>, watchdog: &Watchdog, hang: &Hang) -> Code {
     let (reply, replied) = channel();
-    // A command's report would count the seed as one that hangs.
-    let reporter = lock(&watchdog.reporter).take().filter(|_| !hang.position.is_in_experiment);
+    let reporter = lock(&watchdog.reporter).take();
     if let Some(reporter) = reporter {
         _ = reporter.send((hang.clone(), reply));
     } else {
@@ -106,9 +102,7 @@ fn report(environment: &Environment<'_>, watchdog: &Watchdog, hang: &Hang) -> Co
             hang.code()
         }
     };
-    if hang.position.is_in_experiment {
-        environment.eprint(&format!("help: {EXPERIMENT_HELP}\n"));
-    } else if !hang.is_cut_short {
+    if !hang.is_cut_short {
         environment.eprint("help: if that code is only slow, raise --handler-timeout\n");
     }
     if is_interrupted() { code.most_severe(Code::Interrupted) } else { code }
@@ -133,7 +127,7 @@ pub(crate) fn on_hang<T>(
         let (sender, hangs) = channel();
         *lock(&watchdog.reporter) = Some(sender);
         let _registration = Registration(watchdog);
-        _ = thread::Builder::new().stack_size(REPORT_STACK_BYTES).spawn_scoped(scope, move || {
+        _ = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, move || {
             let Ok((hang, reply)) = hangs.recv() else { return };
             let _attached = watchdog.attach();
             if let Ok(Some(code)) = catch_panic(|| report(&hang)) {
