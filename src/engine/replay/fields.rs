@@ -5,6 +5,8 @@
 //! ```
 //!
 //! The text is hashed as it is written, because an experiment does this twice for each of its turns.
+//!
+//! Limits: a `char` that is a bracket or a comma is taken for punctuation.
 
 use std::fmt::{self, Debug, Write};
 
@@ -21,6 +23,7 @@ pub(super) struct Fields {
     /// Whether a string is open, and whether its last byte was a backslash.
     is_in_string: bool,
     is_escaped: bool,
+    last_byte: u8,
     name: Option<u64>,
     hash: u64,
     pub(super) bytes: u64,
@@ -53,6 +56,8 @@ impl Write for Fields {
             match (byte, self.depth) {
                 _ if self.is_escaped => self.is_escaped = false,
                 (b'\\', _) if self.is_in_string => self.is_escaped = true,
+                // The character `'"'` begins no string.
+                (b'"', _) if !self.is_in_string && self.last_byte == b'\'' => {}
                 (b'"', _) => self.is_in_string = !self.is_in_string,
                 _ if self.is_in_string => {}
                 (b'{', None) => {
@@ -65,6 +70,7 @@ impl Write for Fields {
                 (b')' | b']' | b'}', Some(depth)) => self.depth = Some(depth.saturating_sub(1)),
                 _ => {}
             }
+            self.last_byte = byte;
             self.hash = (self.hash ^ u64::from(byte)).wrapping_mul(PRIME);
         }
         Ok(())
@@ -101,14 +107,16 @@ mod tests {
         #[derive(Debug)]
         #[expect(dead_code, reason = "only `Debug` reads the fields")]
         struct Named {
+            initial: Option<char>,
             name: &'static str,
             term: u8,
         }
-        let of_term = |name| {
-            let [before, after] = [1, 2].map(|term| Fields::of(&Named { name, term }));
+        let of_term = |name: &'static str| {
+            let initial = name.chars().next().filter(|it| ['"', '\''].contains(it));
+            let [before, after] = [1, 2].map(|term| Fields::of(&Named { initial, name, term }));
             after.changed_since(&before).collect::<Vec<_>>()
         };
-        for name in ["(", "a, b: c", "\"[", "\\"] {
+        for name in ["(", "a, b: c", "\"[", "\\", "'"] {
             assert_eq!(of_term(name), of_term(""), "{name}");
         }
     }
