@@ -17,6 +17,7 @@ mod absences;
 mod dependencies;
 mod interruptions;
 mod losses;
+mod milestones;
 mod past;
 mod presumed;
 mod request;
@@ -30,6 +31,7 @@ mod summary;
 mod symptoms;
 pub(crate) mod turns;
 
+pub(crate) use absences::Unsent;
 pub(crate) use request::{Occasion, is_eventful, is_short_script};
 
 use super::{
@@ -85,6 +87,10 @@ pub(crate) struct ProtocolGraph<'a> {
     sliced: Result<&'a Sliced, Unsliced>,
     /// What they had shown when they were given up.
     partial_slice: Option<&'a Sliced>,
+    /// The series of timers in the slice.
+    series: Vec<Vec<&'a TraceEntry>>,
+    /// For a property of the run's end, the message that a subject of the witness lacks.
+    pub(crate) unsent: Option<Unsent>,
 }
 
 impl<'a> ProtocolGraph<'a> {
@@ -107,13 +113,15 @@ impl<'a> ProtocolGraph<'a> {
             subjects: Set::new(),
             witness,
             is_waiting: kind != FindingKind::Occurred,
-            deadlock: deadlocks::lasting(run).filter(|_| property == "progress"),
+            deadlock: (property == "progress").then(|| deadlocks::lasting(run)).flatten(),
             is_invariant: property == PANIC
                 || run.catalog.invariants.iter().any(|it| it.name == property),
             horizon: horizon.unwrap_or(Time::MAX),
             last_input: witness.citations.first().filter(|_| property == PANIC).map(|it| it.event),
             sliced: run.sliced(property),
             partial_slice: run.partial_slice(property),
+            series: Vec::new(),
+            unsent: None,
         };
 
         // A stalled run cites only the last work of its nodes, which has no part in a deadlock.
@@ -133,6 +141,10 @@ impl<'a> ProtocolGraph<'a> {
             graph.horizon = graph.horizon.max(ending.map_or(Time::MAX, |(at, _)| at));
         }
         graph.subjects = graph.cited_subjects();
+        graph.series = graph.series_of_slice();
+        if kind == FindingKind::Unfinished {
+            graph.unsent = graph.unrepeated_message().or_else(|| graph.unsent_message());
+        }
         graph
     }
 
@@ -144,7 +156,7 @@ impl<'a> ProtocolGraph<'a> {
 
     /// Returns the steps of a violation, and how they were selected.
     pub(crate) fn slice(&self) -> (Slice, Method) {
-        let (Steps { required, context: mut roots }, method) = match self.sliced {
+        let (Steps { mut required, context: mut roots }, method) = match self.sliced {
             Ok(sliced) => (self.sliced_steps(sliced), Method::Experiment),
             Err(reason) if self.needs_causal_past(reason) => {
                 (self.past_steps(), Method::CausalPast(reason))
@@ -160,8 +172,12 @@ impl<'a> ProtocolGraph<'a> {
                 Slice::of(roots, &|path| self.edges(path))
             }
         };
-        let skips = self.omitted_steps().into_iter().map(|edge| edge.to);
-        required.into_iter().chain(skips).for_each(|vertex| slice.require(vertex));
+        for skip in self.omitted_steps() {
+            required.push(skip.to);
+            required.extend(self.record_after_skip(skip.to));
+        }
+        required.extend(self.own_drop(&required));
+        required.into_iter().for_each(|vertex| slice.require(vertex));
         (slice, method)
     }
 

@@ -7,12 +7,14 @@
 //!
 //! No protocol declares what it should send, but most subjects take the same path. Only the subjects
 //! that got at least as far are compared, so a compensated saga is not measured by completed ones.
+//! A subject also lacks a message if a crash has undone its effect, and it never came again.
 //!
-//! Limits: it needs a second subject, and sees only the messages whose own fields name a subject.
+//! Limits: a comparison needs a second subject. Both see only the messages whose own fields name a subject.
 
 use super::{
     ProtocolGraph,
     subjects::{Subject, of_call, of_payload},
+    turns::Statement,
 };
 use crate::{
     causality::prelude::*,
@@ -26,9 +28,17 @@ use std::{collections::BTreeMap, mem::discriminant};
 /// The sender, the receiver and the type of a message.
 pub(crate) type Hop = (Endpoint, Endpoint, u16);
 
+#[derive(Clone, Copy)]
+pub(crate) struct Unsent {
+    pub(crate) subject: Subject,
+    pub(crate) hop: Hop,
+    /// Whether it was sent before a crash of its receiver, but not after that.
+    pub(crate) is_repetition: bool,
+}
+
 impl ProtocolGraph<'_> {
     /// Returns the first message that three in four comparable subjects had, but not the witness's.
-    pub(crate) fn unsent_message(&self) -> Option<(Subject, Hop)> {
+    pub(super) fn unsent_message(&self) -> Option<Unsent> {
         let mut paths = BTreeMap::<Subject, Vec<Hop>>::new();
         // A large batch may have a subject among the fields that are not recorded.
         let mut uncertain = Set::new();
@@ -59,7 +69,41 @@ impl ProtocolGraph<'_> {
         let mut subjects = self.subjects.iter().filter(may_lack_message);
         subjects.find_map(|subject| {
             let hop = next_hop(*subject, &paths).filter(|hop| !uncertain.contains(hop))?;
-            Some((*subject, hop))
+            Some(Unsent { subject: *subject, hop, is_repetition: false })
+        })
+    }
+
+    /// Returns a message whose effect a crash has undone, and that its sender has not repeated since.
+    pub(super) fn unrepeated_message(&self) -> Option<Unsent> {
+        let details = self.run.details();
+        self.faults.lasting().find_map(|(_, crash)| {
+            let lost = details.lost_in(crash.entry.event);
+            let record = lost.iter().find(|it| self.concerns(self.turns.subjects(it.written)))?;
+            let has_survived = |step: &Vertex| {
+                let Vertex::Fact(signal) = *step else { return false };
+                let Statement { entry, subjects, .. } = self.statement(signal);
+                self.concerns(subjects)
+                    && entry.is_some_and(|own| lost.iter().all(|it| it.written != own.event))
+            };
+            if self.turns.steps(record.written).iter().any(has_survived) {
+                return None;
+            }
+            let send = self.turns.send(self.turns.input(record.written)?)?;
+            let mut named = of_payload(details.fields(send.event)?).into_iter();
+            let subject = named.find(|subject| self.concerns(&[*subject]))?;
+
+            let hop = (send.who, send.peer, send.label);
+            let mut later = self.turns.between(send.at, Time::MAX).iter().filter(|it| {
+                it.kind == TraceKind::Send
+                    && (it.who, it.peer, it.label) == hop
+                    && send.event < it.event
+            });
+            let may_repeat = |other: &TraceEntry| {
+                let fields = details.fields(other.event);
+                fields.is_none_or(|it| it.is_full() || of_payload(it).contains(&subject))
+            };
+            let is_unrepeated = send.kind == TraceKind::Send && !later.any(may_repeat);
+            is_unrepeated.then_some(Unsent { subject, hop, is_repetition: true })
         })
     }
 }

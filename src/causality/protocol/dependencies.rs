@@ -82,10 +82,10 @@ impl<'a> ProtocolGraph<'a> {
 
     /// Returns the messages and the timer on the witness's subjects that led to an event, the last first.
     fn inputs_behind(&self, event: EventId) -> impl Iterator<Item = &'a TraceEntry> {
-        let inputs = std::iter::successors(self.turns.input(event), |input| {
-            self.turns.input(input.cause).filter(|_| input.kind == TraceKind::Deliver)
-        });
-        inputs.take(TURNS_MAX).filter(|input| self.is_on_subject(input.event))
+        self.turns
+            .chain_behind(event)
+            .take(TURNS_MAX)
+            .filter(|input| self.is_on_subject(input.event))
     }
 
     /// Adds what is unusual further back: a late or repeated message, or a timeout.

@@ -34,6 +34,17 @@ impl ProtocolGraph<'_> {
         faults.filter(|(_, it)| matches!(it.kind, FaultKind::Loss(_)) && !it.is_consequence())
     }
 
+    /// Returns the last dropped message about the witness's subjects, unless these steps have a drop. An
+    /// experiment delivers only that message, and so misses what the responses to it would have prevented.
+    pub(super) fn own_drop(&self, required: &[Vertex]) -> Option<Vertex> {
+        let drops = || self.drops(Time::ZERO, self.horizon);
+        if drops().any(|(vertex, _)| required.contains(&vertex)) {
+            return None;
+        }
+        let own = drops().filter(|(_, loss)| self.concerns(self.turns.subjects(loss.entry.event)));
+        own.last().map(|(vertex, _)| vertex)
+    }
+
     /// Returns the first partition that has blocked a message about a client's request.
     pub(super) fn partition_of_call(&self, index: usize) -> Vec<Edge> {
         let call = &self.run.history[index];

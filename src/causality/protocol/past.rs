@@ -37,13 +37,12 @@ impl<'a> ProtocolGraph<'a> {
             if input.kind == TraceKind::Boot {
                 boots.insert(input.who, input.event);
             }
-            let changes = self.run.details().changed_by(input.event);
-            let fields: Vec<&str> = changes.iter().map(|change| change.field.as_str()).collect();
             let sender = node_at(self.run, input.peer);
             let boot = boots.get(&input.who).copied();
-            let key =
-                (input.who, boot, input.kind == TraceKind::Timer, input.label, sender, fields);
-            series.entry(key).or_default().push(input);
+            series
+                .entry((input.who, boot, sender, self.kind_of_turn(input)))
+                .or_default()
+                .push(input);
         }
 
         let mut remaining = BTreeMap::new();
@@ -58,9 +57,19 @@ impl<'a> ProtocolGraph<'a> {
         remaining.into_values().collect()
     }
 
+    /// Returns what the turns of one routine have in common: the type of their input, and their fields.
+    pub(super) fn kind_of_turn(&self, input: &TraceEntry) -> (bool, u16, Vec<&'a str>) {
+        (input.kind == TraceKind::Timer, input.label, self.changed_fields(input))
+    }
+
+    pub(super) fn changed_fields(&self, input: &TraceEntry) -> Vec<&'a str> {
+        let changes = self.run.details().changed_by(input.event);
+        changes.iter().map(|change| change.field.as_str()).collect()
+    }
+
     /// Returns the turns that have happened before the cited ones, in order. One that has left its node
     /// unchanged counts only as the sender of a message.
-    fn past(&self, cited: &Set<EventId>) -> Vec<&'a TraceEntry> {
+    pub(super) fn past(&self, cited: &Set<EventId>) -> Vec<&'a TraceEntry> {
         let mut wanted = cited.clone();
         let mut nodes = Set::new();
         let mut past = Vec::new();

@@ -3,14 +3,15 @@
 //! ```text
 //!   always                    the last changes of leader
 //!   a search that gave up     the needed turns that it had found
-//!   the run's end, by facts   each timeout that has changed the course of a subject, with its decision
-//!   the run's end, by states  each cited handler, and the messages that led to it
+//!   the run's end, by facts   each timeout that has changed the course of a subject, with its decision;
+//!                             the poll that an unsent message should have answered; a record after a skip
+//!   the run's end, by states  each cited handler, the messages that led to it, and the `milestones`
 //! ```
 //!
 //! By their distance from the witness, these steps would compete with routine work and often lose.
 
-use super::{ProtocolGraph, sliced::Steps};
-use crate::causality::{faults::node_at, prelude::*};
+use super::{ProtocolGraph, Unsent, sliced::Steps};
+use crate::causality::prelude::*;
 
 /// A longer chain of messages is an exchange that keeps itself going, such as a token's.
 const CHAIN_MAX: usize = 6;
@@ -21,8 +22,8 @@ impl ProtocolGraph<'_> {
     pub(super) fn presumed_steps(&self) -> Steps {
         let mut required = match (self.is_waiting, self.follows_states()) {
             (false, _) => Vec::new(),
-            (true, false) => self.deciding_timeouts(),
-            (true, true) => self.chains_of_cited_turns(),
+            (true, false) => self.deciding_timeouts().into_iter().chain(self.vain_poll()).collect(),
+            (true, true) => [self.chains_of_cited_turns(), self.milestones()].concat(),
         };
         required.extend(self.elections().iter().map(|edge| edge.to));
         if let Some(partial) = self.partial_slice {
@@ -51,15 +52,44 @@ impl ProtocolGraph<'_> {
         steps
     }
 
-    fn chains_of_cited_turns(&self) -> Vec<Vertex> {
-        let sender = |input: &&TraceEntry| {
-            let is_message =
-                input.kind == TraceKind::Deliver && node_at(self.run, input.peer).is_some();
-            self.turns.input(input.cause).filter(|_| is_message)
+    /// Returns the first poll from the receiver of the unsent message, after its sender's last progress on
+    /// the subjects. That shows what was asked for instead, such as the rows after a cursor.
+    fn vain_poll(&self) -> Option<Vertex> {
+        let Unsent { hop: (sender, receiver, _), is_repetition: false, .. } = self.unsent? else {
+            return None;
         };
+        let progress = self.own_statements().rfind(|it| sender == it.node.into())?;
+        let receipt = self.turns.between(progress.at, self.horizon).iter().find(|entry| {
+            (entry.kind, entry.who, entry.peer) == (TraceKind::Deliver, sender, receiver)
+                && self.turns.subjects(entry.event).is_empty()
+        })?;
+        // A caption would hide its fields.
+        self.run
+            .details()
+            .caption(receipt.event)
+            .is_none()
+            .then_some(Vertex::Message(receipt.event))
+    }
+
+    /// Returns the record that the turn of a skip has synced next, unless a fact tells it. It is often
+    /// what the omitted step would have made safe, such as an offset.
+    pub(super) fn record_after_skip(&self, skip: Vertex) -> Option<Vertex> {
+        let Vertex::Omitted(skip) = skip else { return None };
+        if !self.is_waiting || self.follows_states() {
+            return None;
+        }
+        let record = self.turns.steps(skip).iter().find_map(|step| match *step {
+            Vertex::Record(record) if skip < record => Some(record),
+            _ => None,
+        })?;
+        let mut reporters = self.turns.statements.iter().filter_map(|statement| statement.entry);
+        reporters.all(|entry| entry.event != record).then_some(Vertex::Record(record))
+    }
+
+    fn chains_of_cited_turns(&self) -> Vec<Vertex> {
         let mut steps = Vec::new();
         for cited in &self.cited_turns() {
-            let chain = std::iter::successors(Some(self.entry(*cited)), sender);
+            let chain = self.turns.chain_behind(*cited);
             steps.extend(chain.take(CHAIN_MAX).map(|input| Vertex::Turn(input.event)));
         }
         steps

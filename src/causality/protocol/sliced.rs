@@ -31,7 +31,7 @@ impl ProtocolGraph<'_> {
         let inputs: Vec<_> = sliced.turns.iter().filter_map(|it| self.run.entry(*it)).collect();
         let summary = (!self.follows_states()).then(|| Summary::of(self, &inputs));
         let mut steps = Steps::default();
-        let omitted = self.middles_of_series(sliced);
+        let omitted = self.middles_of_series();
         for input in inputs.into_iter().filter(|input| !omitted.contains(&input.event)) {
             self.add_turn(input, summary.as_ref(), &mut steps);
         }

@@ -103,7 +103,7 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// Returns the event before which all causes lie.
-    fn last_event(&self, is_open: bool) -> EventId {
+    pub(super) fn last_event(&self, is_open: bool) -> EventId {
         let latest = match is_open || !self.is_invariant {
             true => self.turns.between(Time::ZERO, self.horizon).last().map(|entry| entry.event),
             false => self.witness.citations.iter().map(|citation| citation.event).max(),

@@ -219,6 +219,13 @@ impl<'a> Turns<'a> {
         *self.inputs.get(self.index(event)?)?
     }
 
+    /// Iterates over the input of an event's turn, and those of the turns whose messages led to it.
+    pub(crate) fn chain_behind(&self, event: EventId) -> impl Iterator<Item = &'a TraceEntry> {
+        std::iter::successors(self.input(event), |input| {
+            self.input(input.cause).filter(|_| input.kind == TraceKind::Deliver)
+        })
+    }
+
     /// Returns the facts, notes and records in the turn of an event.
     pub(crate) fn steps(&self, event: EventId) -> &[Vertex] {
         let steps = self.input(event).and_then(|input| self.steps.get(&input.event));

@@ -67,11 +67,11 @@ impl<'a> ProtocolSlice<'a> {
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate> {
-        let follows_states = self.graph.follows_states();
+        let is_ranked_by_graph = !self.graph.follows_states() || self.graph.is_waiting;
         let worded = self.slice.vertices.values().filter_map(|path| {
             let candidate = self.candidate(path)?.required_if(self.is_required(path));
             // A slice has the steps that suffice, and the graph also those that a reader expects.
-            let is_addition = path.edge.kind == EdgeKind::Needed && !follows_states;
+            let is_addition = path.edge.kind == EdgeKind::Needed && is_ranked_by_graph;
             Some(if is_addition { candidate.unranked() } else { candidate })
         });
         worded.collect()

@@ -7,8 +7,13 @@
 //! ```
 
 use super::{
-    and_list, events::payload_text, protocol::ProtocolSlice, responses::Request,
-    selection::Candidate, step::Shape, traced::list_files_read,
+    and_list,
+    events::payload_text,
+    protocol::ProtocolSlice,
+    responses::{Request, name_of_request},
+    selection::Candidate,
+    step::Shape,
+    traced::list_files_read,
 };
 use crate::{
     base::order::Order as _,
@@ -103,7 +108,15 @@ impl ProtocolSlice<'_> {
         let receipt = self.request_behind(input)?;
         let sender = self.graph.turns.input(receipt.cause).filter(|it| self.lists_sends(it));
         let sender = sender.map(|turn| Vertex::Turn(turn.event));
-        Some(Request { receipt: receipt.event, sender, arrow: None, offset: Some(offset) })
+        let name = name_of_request(self.graph.run, receipt);
+        Some(Request {
+            receipt: receipt.event,
+            name,
+            is_first_only: false,
+            sender,
+            arrow: None,
+            offset: Some(offset),
+        })
     }
 
     fn crash_before(&self, input: &TraceEntry) -> Option<EventId> {
@@ -251,16 +264,17 @@ impl ProtocolSlice<'_> {
         ranked.order_by_key(|(index, change)| {
             (change.truncated_to().is_none(), Reverse(self.citations_of(&change.field)), *index)
         });
-        let mut listed = String::new();
-        let mut count = 0;
-        while count < ranked.len() {
-            let longer = FieldChange::join(ranked[..=count].iter().map(|(_, change)| *change));
-            if 0 < count && CHANGES_CHARS_MAX < longer.len() {
-                break;
+        // A long first change still leaves room for short ones, such as that of a node's role.
+        let first_length = FieldChange::join([ranked[0].1]).len();
+        let length_max = CHANGES_CHARS_MAX.max(first_length + CHANGES_CHARS_MAX / 2);
+        for (_, change) in &ranked {
+            changes.push(change);
+            if length_max < FieldChange::join(changes.iter().copied()).len() {
+                changes.pop();
             }
-            (listed, count) = (longer, count + 1);
         }
-        Some(match ranked.len() - count {
+        let listed = FieldChange::join(changes.iter().copied());
+        Some(match ranked.len() - changes.len() {
             0 => listed,
             others => format!("{listed} and {others} more"),
         })

@@ -26,6 +26,9 @@ const CAPTION_CHARS_MAX: usize = 40;
 #[derive(Clone, Debug)]
 pub(super) struct Request {
     pub(super) receipt: EventId,
+    pub(super) name: String,
+    /// Whether a repetition of the step answers another request.
+    pub(super) is_first_only: bool,
     /// The turn that sent it, if that turn's step would name it.
     pub(super) sender: Option<Vertex>,
     /// `None` if the diagram has no place for it, because the step is at the response's arrival.
@@ -54,6 +57,8 @@ impl ProtocolSlice<'_> {
     pub(super) fn with_request(&self, mut step: Candidate, message: &TraceEntry) -> Candidate {
         step.request = self.request_behind(message).map(|receipt| Request {
             receipt: receipt.event,
+            name: name_of_request(self.graph.run, receipt),
+            is_first_only: false,
             sender: None,
             arrow: (receipt.who != receipt.peer).then(|| self.message_mark(receipt)),
             offset: None,
@@ -79,7 +84,8 @@ pub(super) fn add_requests(
         }
         step.inputs.extend(request.arrow.clone());
         if !std::mem::replace(&mut is_named, true) {
-            let mut phrase = format!(", in response to {}", name_of_request(run, request));
+            let first = if request.is_first_only { "first " } else { "" };
+            let mut phrase = format!(", {first}in response to {}", request.name);
             let mut offset = request.offset.unwrap_or(step.text.len());
             if let Form::Fate { fate, .. } = &line[0].form {
                 offset -= " ".len() + fate.len();
@@ -92,8 +98,7 @@ pub(super) fn add_requests(
 
 /// Names a request by its type, since the response has its details. A short caption that hides the
 /// type, as that of a broker's event does, takes its place.
-pub(super) fn name_of_request(run: &Run, request: &Request) -> String {
-    let receipt = run.entry(request.receipt).expect("a request has an entry");
+pub(super) fn name_of_request(run: &Run, receipt: &TraceEntry) -> String {
     let label = run.catalog.messages.name(receipt.label).to_string();
     let caption = run
         .details()

@@ -11,7 +11,7 @@
 use super::{
     and_list,
     events::payload_text,
-    responses::{Request, add_requests, name_of_request},
+    responses::{Request, add_requests},
     step::{Halves, Mark},
 };
 use crate::{
@@ -214,6 +214,9 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
         };
         first.step.until = step.until.or(Some(step.at));
         first.step.halves = None;
+        if let Some(request) = &mut first.request {
+            request.is_first_only |= candidate.request.is_none_or(|own| own.name != request.name);
+        }
         if step.is_lasting_fault() {
             first.step.ending.clone_from(&step.ending);
         }
@@ -363,7 +366,7 @@ fn are_alike(run: &Run, earlier: &Candidate, later: &Candidate) -> bool {
         && lanes().filter(|(one, other)| one != other).count() == 1
         && lanes().all(|(one, other)| role(one) == role(other))
         && match (&earlier.request, &later.request) {
-            (Some(one), Some(other)) => name_of_request(run, one) == name_of_request(run, other),
+            (Some(one), Some(other)) => one.name == other.name,
             _ => true,
         }
 }
@@ -413,14 +416,21 @@ fn merge_line(run: &Run, line: &[&Candidate], earlier: &[Vec<&Candidate>]) -> St
     step
 }
 
-/// Counts the equal timers or messages in the run, from the first repetition of a step to its last. The
+/// Counts the equal timers, messages or losses in the run, from the first repetition of a step to its last. The
 /// selection may have passed over some of them.
 fn equal_inputs(run: &Run, repeated: &Candidate) -> usize {
     let inputs = repeated.vertices.iter().filter_map(|vertex| match *vertex {
         Vertex::Timer(event) | Vertex::Turn(event) | Vertex::Message(event) => index_of(run, event),
         _ => None,
     });
-    let Some((first, last)) = inputs.clone().min().zip(inputs.max()) else { return 0 };
+    let losses = || {
+        let first = index_of(run, repeated.step.event?)?;
+        let until = repeated.step.until.filter(|_| matches!(repeated.form, Form::Fate { .. }))?;
+        Some((first, run.entries.partition_point(|entry| entry.at <= until) - 1))
+    };
+    let Some((first, last)) = inputs.clone().min().zip(inputs.max()).or_else(losses) else {
+        return 0;
+    };
     let own = &run.entries[first];
     let is_equal = |other: &&TraceEntry| {
         (other.kind, other.who, other.peer, other.label) == (own.kind, own.who, own.peer, own.label)

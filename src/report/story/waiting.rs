@@ -18,7 +18,7 @@ use crate::{
     base::ids::{OpId, TxnId},
     causality::{
         deadlocks::Cycle,
-        protocol::{ProtocolGraph, subjects::Subject},
+        protocol::{ProtocolGraph, Unsent, subjects::Subject},
     },
     checkers::{FindingKind, Witness},
     engine::{
@@ -50,9 +50,8 @@ pub(super) fn steps(
             Some(cycle) => lock_waits(run, cycle),
             None => undelivered_events(graph),
         };
-        if steps.is_empty() {
-            steps.extend(unsent_message(wording, graph));
-        }
+        let unsent = graph.unsent.filter(|unsent| steps.is_empty() || unsent.is_repetition);
+        steps.splice(..0, unsent.and_then(|unsent| unsent_message(wording, unsent)));
     }
 
     let cited: Vec<NodeId> = witness.citations.iter().filter_map(|it| it.node).collect();
@@ -163,9 +162,9 @@ fn undelivered_events(graph: &ProtocolGraph<'_>) -> Vec<Step> {
     steps
 }
 
-fn unsent_message(wording: &Wording<'_>, graph: &ProtocolGraph<'_>) -> Option<Step> {
-    let run = graph.run;
-    let (subject, (Endpoint(sender), receiver, label)) = graph.unsent_message()?;
+fn unsent_message(wording: &Wording<'_>, unsent: Unsent) -> Option<Step> {
+    let run = wording.run;
+    let Unsent { subject, hop: (Endpoint(sender), receiver, label), is_repetition } = unsent;
     let subject = match subject {
         Subject::Request(number) => wording.request_name(OpId(number.try_into().ok()?)),
         Subject::Item(number) => format!("event {number}"),
@@ -173,7 +172,9 @@ fn unsent_message(wording: &Wording<'_>, graph: &ProtocolGraph<'_>) -> Option<St
         _ => return None,
     };
     let message = message_name(run.catalog.messages.name(label));
-    let text = format!("never sent {message} to {} for {subject}", run.catalog.endpoint(receiver));
+    let verb = if is_repetition { "resent" } else { "sent" };
+    let text =
+        format!("never {verb} {message} to {} for {subject}", run.catalog.endpoint(receiver));
     Some(at_end(run, &[NodeId(sender)], &text, &text))
 }
 

@@ -310,3 +310,32 @@ fn a_record_of_the_log_has_one_name_and_no_byte_range() {
     ];
     assert_story(&run("sync_each_second"), &steps, &["log.1[", "LSN", "position", "@"]);
 }
+
+#[test]
+fn an_effect_that_a_crash_has_lost_is_told_with_the_offset_and_the_missing_redelivery() {
+    let steps = [
+        "notification skipped the step MoveWithEffect",
+        "notification logged: Moved(",
+        "notification restarted without its unsynced record",
+        "∅ broker never resent Batch to notification for saga 4",
+    ];
+    assert_story(&run_seed("offset_before_effect", 3), &steps, &[]);
+}
+
+#[test]
+fn an_event_that_was_never_read_is_told_with_the_cursor_that_has_passed_it() {
+    let steps = ["committed event 1", "relay sent ReadOutbox(after row 2)", "never sent Rows"];
+    assert_story(&call(0, "run outbox/id_gap@1"), &steps, &[]);
+}
+
+#[test]
+fn a_dropped_message_about_a_cited_write_is_told_although_the_slice_lacks_its_sender() {
+    let output = call(1, r#"run primary_replica/swarm@3981982249 --set ablate=["HoldLease"]"#);
+    assert_story(&output, &["0.513s ✖ Ship(", "from n1 to n2 was lost"], &[]);
+}
+
+#[test]
+fn a_line_of_responses_to_different_events_names_only_the_first_as_its_request() {
+    let steps = ["broker sent Published to relay, first in response to event 39 (2 times"];
+    assert_story(&run_seed("broker_reuses_offsets", 1), &steps, &[]);
+}

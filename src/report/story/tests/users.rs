@@ -4,6 +4,8 @@
 //!   n1 ──Store(7)──▶ n2 ◀──Ping, Ping, …, Ask── n3      n2 ──Value(7)──▶ n3, which must not see 7
 //! ```
 
+mod milestones;
+
 use super::super::{Length, Story};
 use crate::{
     base::{
