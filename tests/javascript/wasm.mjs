@@ -96,7 +96,9 @@ function report(times) {
   assert(gzipped <= GZIPPED_BYTES_MAX, "the module is too large");
 }
 
-const server = spawn(program, ["play"], { stdio: ["ignore", "pipe", "ignore"] });
+// The module makes no experiments for a story, because it cannot catch their panics.
+const env = { ...process.env, SPLITBRAIN_EXPERIMENTS: "0" };
+const server = spawn(program, ["play"], { env, stdio: ["ignore", "pipe", "ignore"] });
 try {
   const exited = once(server, "exit").then(([code]) => assert.fail(`\`play\` exited with ${code}`));
   const [url] = await Promise.race([once(createInterface(server.stdout), "line"), exited]);

@@ -19,6 +19,7 @@ mod experiments;
 mod overflow;
 
 pub(crate) use command::{WatchdogArguments, on_hang, watch_command};
+pub(crate) use experiments::disable_experiments_if_requested;
 
 pub(crate) use overflow::install_handler as install_fault_handler;
 
@@ -31,7 +32,7 @@ use crate::{
     base::{ids::Seed, time},
     cli::exit::Code,
     engine::sim::progress::{self, Author, HANG_PREFIX, INTERNAL_HANG_PREFIX, Position, Pulse},
-    scenario::slicing::{disable_experiments, set_isolator},
+    scenario::slicing::set_isolator,
 };
 use std::{
     cell::RefCell,
@@ -131,9 +132,6 @@ impl Watchdog {
     pub(crate) fn new(limit: Option<time::Duration>, has_detailed_workers: bool) -> Arc<Self> {
         install_fault_handler();
         set_isolator(experiments::isolate);
-        if std::env::var_os("SPLITBRAIN_EXPERIMENTS").is_some_and(|value| value == "0") {
-            disable_experiments();
-        }
         let threads = Mutex::default();
         let (reporter, hung_experiment) = Default::default();
         Arc::new(Self { limit, has_detailed_workers, threads, reporter, hung_experiment })

@@ -5,7 +5,7 @@
 
 use super::{Failure, ScenarioSource, Sweep, SweepError};
 use crate::{
-    cli::support::watchdog::{Hang, STACK_BYTES, Watchdog},
+    cli::support::watchdog::{Hang, STACK_BYTES, Watchdog, disable_experiments_if_requested},
     scenario::load::Override,
     search::{fingerprint::PANIC, summary::run_command},
 };
@@ -16,6 +16,7 @@ use std::{
 
 impl Sweep<'_> {
     pub(super) fn run_watched(&self) -> Result<(), SweepError> {
+        disable_experiments_if_requested();
         let is_single_seed = self.seeds.start() == self.seeds.end();
         let watchdog = Watchdog::new(self.handler_timeout, is_single_seed);
         let registry = self.registry.copy();

@@ -78,6 +78,20 @@ fn a_failing_run_returns_the_same_failure_summary_as_the_command_line() {
 
 #[test]
 #[ignore = "slow"]
+fn experiments_can_be_turned_off_as_on_the_command_line() {
+    let name = "backup_restore/separate_backups_disagree";
+    let [sliced, unsliced] = ["1", "0"].map(|value| {
+        let server = Server::of(splitbrain(&["play"]).env("SPLITBRAIN_EXPERIMENTS", value));
+        let steps = server.run(&server.open(name))["failure"]["steps"].take();
+        let output = splitbrain(&["run", name]).env("SPLITBRAIN_EXPERIMENTS", value).output();
+        assert_prints(&String::from_utf8(output.unwrap().stdout).unwrap(), &steps);
+        steps
+    });
+    assert_ne!(sliced, unsliced);
+}
+
+#[test]
+#[ignore = "slow"]
 fn follow_returns_the_requests_on_a_key_near_the_given_time() {
     let server = Server::start(&[]);
     let text = server.open(LOST_DEPOSIT);

@@ -8,12 +8,19 @@ use super::{CURRENT, EXPERIMENT_HELP, STACK_BYTES, Watchdog};
 use crate::{
     cli::support::{panics::catch_panic, streams::write_stderr},
     engine::sim::progress,
-    scenario::slicing::Job,
+    scenario::slicing::{Job, disable_experiments},
 };
 use std::{
     sync::{Arc, mpsc::channel},
     thread,
 };
+
+/// Applies `SPLITBRAIN_EXPERIMENTS` to the whole process, including commands that are not watched.
+pub(crate) fn disable_experiments_if_requested() {
+    if std::env::var_os("SPLITBRAIN_EXPERIMENTS").is_some_and(|value| value == "0") {
+        disable_experiments();
+    }
+}
 
 /// Calls the job on this thread if that is not watched, or if no other can be started.
 pub(super) fn isolate(job: &Job) {
