@@ -92,7 +92,7 @@ def test_an_accepted_race_hides_no_other(run, environment, offset):  # noqa: F81
 
     output = search("none")
     assert "VIOLATED" in output
-    printed = dict(re.findall(r"(allow|ignore)=(\[.*?\])", output))
+    printed = dict(re.findall(r'(allow|ignore)=(\[".*?"\])', output))
     environment["ACCEPTED"] = json.dumps({name: json.loads(it) for name, it in printed.items()})
     assert "= 1 passed in" in search("none")
 
