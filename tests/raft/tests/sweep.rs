@@ -35,8 +35,9 @@ fn find_and_shrink(step: &str, property: &str) -> Failure {
     let error = sweep.seeds(seed..=seed).shrink(5_000).run().expect_err("the seed fails again");
     let failure = error.failures()[0].clone();
     let shrunk = failure.shrunk().unwrap_or_else(|| panic!("{failure}"));
-    assert!(shrunk.matches("ask: ").count() <= 8, "{shrunk}");
-    assert!(shrunk.matches("(id: ").count() <= 3, "{shrunk}");
+    let (minimal, _) = shrunk.split_once("original: (").expect("a guard keeps its original");
+    assert!(minimal.matches("ask: ").count() <= 8, "{shrunk}");
+    assert!(minimal.matches("(id: ").count() <= 3, "{shrunk}");
 
     let regression = Sweep::text(&registry, shrunk).seeds(1..=1);
     let error = regression.run().expect_err("the shrunk scenario fails");
