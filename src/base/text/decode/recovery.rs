@@ -161,8 +161,8 @@ impl RecoveryActions {
 
     /// Returns the placeholders for the missing fields of the value at offset `start`.
     pub(super) fn placeholder_fields(&self, start: usize) -> Vec<(&'static str, Placeholder)> {
-        let fields =
-            self.placeholders.iter().filter(|((of, name), _)| *of == start && !name.is_empty());
+        let of_value = self.placeholders.range((start, "")..(start + 1, ""));
+        let fields = of_value.filter(|((_, name), _)| !name.is_empty());
         fields.map(|(&key, &sample)| (key.1, Placeholder::new(key, sample))).collect()
     }
 }
