@@ -127,7 +127,7 @@ pub enum Checks {
     Off,
 }
 
-/// The options for exploring a scenario. Their `Debug` output is part of a checkpoint's identity.
+/// The options for exploring a scenario. They are part of a checkpoint's identity.
 #[derive(Clone, Debug)]
 pub struct WorldOptions {
     /// The message delivery semantics.

@@ -12,10 +12,11 @@
 use crate::{
     base::{
         digest::hash_text,
+        ids::Seed,
         text::source::{SyntaxKind, SyntaxNode, SyntaxTree},
     },
-    engine::observe::trace::ENGINE_EPOCH,
-    explore::world::WorldOptions,
+    engine::{observe::trace::ENGINE_EPOCH, untimed::TimerOrder},
+    explore::world::{Budgets, Checks, Network, WorldOptions},
 };
 use serde::Deserialize;
 
@@ -42,7 +43,33 @@ pub(super) fn is_id_of(id: &str, text: &str, world: &WorldOptions) -> bool {
 }
 
 fn hash(text: &str, world: &WorldOptions) -> String {
-    format!("{:016x}", hash_text(&format!("{ENGINE_EPOCH} {world:?} {text}")))
+    let options = stored_options(world);
+    format!("{:016x}", hash_text(&format!("{ENGINE_EPOCH} {options} {text}")))
+}
+
+/// Returns the options in the form that ids hash. Stored checkpoints depend on every character, so
+/// append a new option only if it differs from its default.
+fn stored_options(world: &WorldOptions) -> String {
+    let WorldOptions { network, timers, budgets, operations, seed: Seed(seed), checks } = world;
+    let Budgets { crashes, losses, duplicates, firings } = budgets;
+    let network = match network {
+        Network::Set => "Set",
+        Network::Multiset => "Multiset",
+    };
+    let timers = match timers {
+        TimerOrder::Async => "Async",
+        TimerOrder::Ordered => "Ordered",
+    };
+    let checks = match checks {
+        Checks::Explorable => "Explorable",
+        Checks::Off => "Off",
+    };
+    let firings = firings.map_or("None".to_owned(), |count| format!("Some({count})"));
+    format!(
+        "WorldOptions {{ network: {network}, timers: {timers}, budgets: Budgets {{ \
+         crashes: {crashes}, losses: {losses}, duplicates: {duplicates}, firings: {firings} }}, \
+         operations: {operations}, seed: {seed}, checks: {checks} }}"
+    )
 }
 
 fn parse(text: &str) -> SyntaxNode {
