@@ -143,7 +143,3 @@ pub mod playground;
 pub mod cli;
 #[cfg(not(target_family = "wasm"))]
 pub mod testing;
-
-#[doc(hidden)]
-#[deprecated]
-pub use trackers as account;

@@ -14,10 +14,6 @@
 use serde::{Serialize, ser};
 use std::fmt;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::digest::*;
-
 const LEFT_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 const RIGHT_MULTIPLIER: u64 = 0xD6E8_FEB8_6659_FD93;
 

@@ -26,10 +26,6 @@ use rand_chacha::{
     rand_core::{Rng, SeedableRng},
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::draws::*;
-
 const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
 const MIX_CONSTANT: u64 = 0xE703_7ED1_A0B4_28DB;
 

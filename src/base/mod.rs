@@ -12,8 +12,6 @@
 //! read from a scenario is identical on every platform. Floating-point `ln` and `exp` may differ
 //! between platforms, compilers and even calls.
 
-mod compat;
-
 pub(crate) mod decimal;
 mod logarithm;
 

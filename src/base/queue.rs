@@ -26,10 +26,6 @@ pub(crate) use calendar::CalendarQueue;
 use super::time::Time;
 use wheel::{TimingWheel, WidthFit};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::queue::*;
-
 const SORTED_MAX: usize = 256;
 /// Number of earliest keys that an insert scans linearly. Beyond them it uses binary search.
 const LINEAR_SCAN_MAX: usize = 12;

@@ -28,10 +28,6 @@ use super::settings::{Described, SettingsSchema};
 use super::time::{Duration, serialize_as_text};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::sampler::*;
-
 crate::settings! {
     /// A probability distribution of durations, such as `Uniform("1ms", "9ms")`.
     ///

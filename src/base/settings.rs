@@ -22,10 +22,6 @@ use super::{
 use serde::de::DeserializeOwned;
 use std::fmt;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::settings::*;
-
 /// A type that can appear in a scenario file and has a [`SettingsSchema`].
 pub trait Described {
     /// Returns the type's schema.

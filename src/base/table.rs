@@ -34,10 +34,6 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::{Bound, RangeBounds};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::table::*;
-
 /// An ordered map backed by a sorted vector, with a `BTreeMap`-like API.
 ///
 /// It allocates only to grow beyond its peak size; `clear`, `remove` and `retain` keep the

@@ -24,10 +24,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) mod specification;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::bank_account::*;
-
 /// The latest schema version.
 pub const LATEST_SCHEMA: u8 = 3;
 /// The withdrawal fee in cents, from schema 2 on. It is capped at the remaining balance, so that

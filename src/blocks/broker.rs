@@ -68,10 +68,6 @@ use notation::{sequence_text, topic_text};
 use reorder_buffer::ReorderBuffer;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::broker::*;
-
 /// What a run's tally has reached once retention has deleted suspected poison events. Releases before
 /// version 3 then stalled the consumer, and no version repeats that.
 pub(crate) const EXPIRED_SUSPECTS: (&str, &str) = ("broker", "ExpiredSuspects");

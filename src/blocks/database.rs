@@ -53,10 +53,6 @@ use rows::Rows;
 pub use schema::{Key, RowId, Schema, Table};
 pub use transaction::{Transaction, TransactionError, TransactionState};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::database::*;
-
 /// A commit sequence number. Zero is the version of the empty database and of a missing row.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Version(pub u64);

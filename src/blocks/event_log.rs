@@ -24,10 +24,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::event_log::*;
-
 /// An event with its stream version and global position.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Stored")]

@@ -41,10 +41,6 @@ mod frame;
 
 mod recovery;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::journal::*;
-
 crate::settings! {
     /// The integrity checks applied during recovery. The weaker levels show why each check is
     /// needed.

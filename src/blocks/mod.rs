@@ -13,13 +13,7 @@
 
 mod prelude;
 
-mod compat;
-
 use crate::base::settings::{ArgumentSchema, Defaults, Described as _};
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;
 
 /// The schemas and defaults of the blocks' scenario settings.
 pub const SETTINGS: &[ArgumentSchema] = &[

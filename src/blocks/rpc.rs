@@ -47,10 +47,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::rpc::*;
-
 /// A call's idempotency key, shared by all its attempts. The embedding protocol derives it from
 /// durable state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

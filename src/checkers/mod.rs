@@ -19,8 +19,6 @@
 
 mod prelude;
 
-mod compat;
-
 mod consistency;
 mod derived_data;
 mod liveness;
@@ -70,10 +68,6 @@ use crate::{
     },
 };
 use std::sync::{Arc, LazyLock};
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;
 
 /// Consumes the checker events of a run and produces a verdict for each of its properties.
 pub trait Checker: Send {

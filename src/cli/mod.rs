@@ -17,8 +17,6 @@
 
 mod prelude;
 
-mod compat;
-
 mod commands;
 mod support;
 pub(crate) mod test_sweep;

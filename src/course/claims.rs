@@ -31,10 +31,6 @@ use crate::{
     },
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::claims::*;
-
 /// An exercise's assertion, with its names resolved against a loaded scenario.
 pub(super) struct ResolvedClaim {
     /// The name of the property, fault rule, step or metric.

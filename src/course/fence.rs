@@ -21,10 +21,6 @@ use crate::base::{
 };
 use std::str::FromStr;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::fence::*;
-
 /// A change outside the paths that a student may edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForbiddenEdit {

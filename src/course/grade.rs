@@ -23,10 +23,6 @@ use crate::{
 use serde_json::{Value, json};
 use std::fmt::Write;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::grade::*;
-
 /// The grading results of one exercise.
 pub struct ExerciseGrade<'a> {
     /// The exercise.

@@ -14,8 +14,6 @@
 //!
 //! This module does no I/O and starts no threads; the CLI supplies file contents and workers.
 
-mod compat;
-
 pub mod model;
 
 pub mod load;

@@ -15,10 +15,6 @@ use crate::{base::quantity::Probability, scenario::model::DeferredValue};
 use serde::Deserialize;
 use std::num::NonZeroUsize;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::model::*;
-
 /// The version of this format.
 pub const FORMAT_VERSION: u32 = 1;
 

@@ -18,10 +18,6 @@ use crate::{
     scenario::catalogue,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::page::*;
-
 /// Returns the description of a difficulty level.
 pub fn level_description(level: Level) -> &'static str {
     match level {

@@ -39,10 +39,6 @@ use crate::{
 };
 use std::ops::ControlFlow;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::trial::*;
-
 /// The number of seeds per job.
 const SEEDS_PER_JOB: usize = 25;
 

@@ -34,10 +34,6 @@ use crate::{
     search::sweep::WorkerStopReason,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::verify::*;
-
 /// The seeds used to verify a submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seeds<'a> {

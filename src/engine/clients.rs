@@ -30,10 +30,6 @@ use crate::{
 };
 use std::{fmt::Debug, ops::Range};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::clients::*;
-
 /// A generator of client operations. Implementations are immutable data shared between runs.
 pub trait Workload: Debug + Send + Sync {
     /// Returns the number of clients.

@@ -36,10 +36,6 @@ use crate::{
 pub(crate) use class::{FaultClass, fault_name};
 pub(crate) use parts::WrittenRule;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::faults::*;
-
 /// One entry of a scenario's `faults`.
 #[derive(Clone, Debug)]
 pub struct FaultRule {

@@ -19,7 +19,6 @@ mod prelude;
 
 pub mod api;
 pub mod clients;
-mod compat;
 pub mod events;
 pub mod faults;
 pub(crate) mod hosts;
@@ -30,7 +29,3 @@ pub(crate) mod replay;
 pub mod sim;
 pub mod storage;
 pub mod untimed;
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;

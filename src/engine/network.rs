@@ -27,10 +27,6 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::network::*;
-
 /// The network address of a node or client. Nodes are numbered first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Endpoint(pub u16);

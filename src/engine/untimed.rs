@@ -58,10 +58,6 @@ pub mod planned;
 
 pub mod cross_check;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::untimed::*;
-
 /// The id of a node's local state, in order of discovery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LocalStateId(pub u32);

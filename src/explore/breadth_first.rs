@@ -26,10 +26,6 @@ use super::{
 use crate::explore::prelude::*;
 use std::ops::ControlFlow;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::breadth_first::*;
-
 /// Whether to apply symmetry reduction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Symmetry {

@@ -37,10 +37,6 @@ use crate::{
 };
 use expander::Successor;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::frontier::*;
-
 /// The maximum number of states that a worker expands in one batch.
 const BATCH_SIZE: u32 = 1 << 10;
 /// The maximum number of states dispatched but not yet merged.

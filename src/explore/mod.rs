@@ -12,8 +12,6 @@
 
 mod prelude;
 
-mod compat;
-
 pub mod model;
 
 pub mod breadth_first;
@@ -28,7 +26,3 @@ pub(crate) mod scope;
 pub mod world;
 
 pub mod models;
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;

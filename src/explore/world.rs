@@ -79,10 +79,6 @@ pub mod witness;
 pub(super) use exercised::ExplorationCoverage;
 pub(super) use skipped_faults::SeenCrash;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::world::*;
-
 /// The message delivery semantics of an exploration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Network {

@@ -10,39 +10,6 @@
 
 use crate::base::{assets::BOOK, text::diagnostic::suggest};
 
-/// Former addresses and the sections that replace them. `book/book.toml` redirects the pages' URLs.
-///
-/// A section of a moved page needs an entry only if its anchor now names another topic.
-const MOVED: &[(&str, &str)] = &[
-    ("checkers.md#registers", "checkers.md#verdicts"),
-    ("checkers.md#safety-and-liveness", "checkers.md#deadlines"),
-    ("compatibility.md#upgrading", "upgrading.md#steps"),
-    ("compatibility.md#version-3", "upgrading.md#version-3"),
-    ("compatibility.md#version-4", "upgrading.md#version-4"),
-    ("compatibility.md#version-5", "upgrading.md#version-5"),
-    ("gaps.md", "checkers.md#what-a-pass-covers"),
-    ("models.md", "my_log.md#consistency-models"),
-    ("my_nodes.md", "my_log.md#node-logs"),
-    ("playground.md#cards", "playground.md#controls"),
-    ("playground.md#exercises", "playground.md#controls"),
-    ("postgresql.md", "my_log.md#checking-postgresql"),
-    ("postgresql.md#recording-a-history", "my_log.md#checking-postgresql"),
-    ("protocols/system.md#keyed-tables", "reference/keyed_tables.md"),
-    ("python_services.md#transactions", "reference/keyed_tables.md#in-python"),
-    ("reading_a_timeline.md", "stories.md#traces-and-diagrams"),
-    ("reports.md", "stories.md#reports"),
-    ("rules.md#checking-a-real-log", "my_log.md#application-logs"),
-    ("rules.md#fields", "my_log.md#time-name-and-node"),
-    ("rules.md#files-times-and-names", "my_log.md#files-times-and-names"),
-    ("rules.md#formats", "my_log.md#application-log-formats"),
-    ("rules.md#keys-that-occur-twice", "my_log.md#keys-that-occur-twice"),
-    ("rules.md#limits", "my_log.md#limits"),
-    ("rules.md#lines-that-are-not-read", "my_log.md#lines-that-are-not-read"),
-    ("scenarios.md#disks", "scenarios.md#the-environment"),
-    ("scenarios.md#network-and-clocks", "scenarios.md#the-environment"),
-    ("scenarios.md#service-times", "scenarios.md#the-environment"),
-];
-
 /// A heading and the text up to the next heading.
 pub(super) struct Section {
     page: &'static str,
@@ -145,8 +112,8 @@ pub(crate) fn is_address(topic: &str) -> bool {
 /// # Errors
 /// Returns a message with a suggestion if there is no such page or section.
 pub(crate) fn read(address: &str) -> Result<String, String> {
-    let address = current_address(address.trim_start_matches("book/src/"));
-    let (page, anchor) = address.split_once('#').unwrap_or((address.as_str(), ""));
+    let address = address.trim_start_matches("book/src/");
+    let (page, anchor) = address.split_once('#').unwrap_or((address, ""));
     let Some((page, text)) = pages().find(|(known, _)| *known == page) else {
         return Err(unknown_page(page));
     };
@@ -167,23 +134,6 @@ pub(crate) fn read(address: &str) -> Result<String, String> {
         });
     }
     Ok(format!("{}\n", lines.join("\n").trim_end()))
-}
-
-/// Follows `MOVED`. An anchor of a moved page is kept if the new page has it.
-fn current_address(address: &str) -> String {
-    let (page, anchor) = address.split_once('#').unwrap_or((address, ""));
-    if let Some(replacement) = replacement_of(address) {
-        return replacement.to_owned();
-    }
-    let Some(replacement) = replacement_of(page) else { return address.to_owned() };
-    let new_page = replacement.split_once('#').map_or(replacement, |(new_page, _)| new_page);
-    let with_anchor = format!("{new_page}#{anchor}");
-    let has_anchor = sections().any(|section| section.address() == with_anchor);
-    if has_anchor { with_anchor } else { replacement.to_owned() }
-}
-
-fn replacement_of(address: &str) -> Option<&'static str> {
-    MOVED.iter().find(|(former, _)| *former == address).map(|(_, replacement)| *replacement)
 }
 
 fn unknown_page(page: &str) -> String {

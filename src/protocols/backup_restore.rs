@@ -55,10 +55,6 @@ mod database;
 mod service;
 mod vault;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::backup_restore::*;
-
 /// An epoch number, like a PostgreSQL timeline id: the number of restores so far. Each restore
 /// starts a new history, and messages from other timelines are ignored.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -74,10 +74,6 @@ mod replica;
 
 mod source;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::cdc::*;
-
 crate::tables! {
     /// The source's tables.
     pub enum AnyRow by Name {

@@ -76,10 +76,6 @@ mod store;
 
 mod view;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::cqrs::*;
-
 /// The store is the first node.
 const STORE: NodeId = NodeId(0);
 

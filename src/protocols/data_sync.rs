@@ -60,10 +60,6 @@ mod owner;
 
 mod replica;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::data_sync::*;
-
 crate::tables! {
     /// The owner's tables.
     pub enum AnyRow by Name {

@@ -75,10 +75,6 @@ mod time_travel;
 
 mod partitions;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::event_sourcing::*;
-
 /// The store, or its first partition, is the first node.
 const STORE: NodeId = NodeId(0);
 

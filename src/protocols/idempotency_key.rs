@@ -75,10 +75,6 @@ mod store;
 
 mod provider;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::idempotency_key::*;
-
 /// A charge request: an idempotency key, and an amount as its body.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Charge {

@@ -65,10 +65,6 @@ mod worker;
 
 mod store;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::locking::*;
-
 /// The store is the first node, followed by the workers and then the lock service.
 const STORE: NodeId = NodeId(0);
 

@@ -57,10 +57,6 @@ mod mover;
 
 mod store;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::migration::*;
-
 const APPLICATION: NodeId = NodeId(0);
 const MOVER: NodeId = NodeId(1);
 

@@ -11,8 +11,6 @@
 
 mod prelude;
 
-mod compat;
-
 use crate::engine::sim::runner::{FactoryOf, ProtocolFactory};
 
 pub mod two_phase_commit;

@@ -76,10 +76,6 @@ mod relay_queries;
 
 mod takeover;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::outbox::*;
-
 /// Messages between relays and the database, and to or from the broker.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {

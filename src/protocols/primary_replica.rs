@@ -74,10 +74,6 @@ pub mod log;
 
 mod failover;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::primary_replica::*;
-
 /// The maximum number of entries in one replication message.
 const APPEND_ENTRIES_MAX: usize = 64;
 

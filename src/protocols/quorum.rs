@@ -67,10 +67,6 @@ mod guarantees;
 mod repair;
 pub mod versions;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::quorum::*;
-
 /// The messages for reads, writes and background repair.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {

@@ -58,10 +58,6 @@ mod guarantees;
 
 mod server;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::retry_storm::*;
-
 /// A client's read, forwarded with its deadline.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Ask")]

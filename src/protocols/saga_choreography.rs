@@ -80,10 +80,6 @@ mod messaging;
 
 mod local_txn;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::saga_choreography::*;
-
 /// The protocol's messages, all of which are to or from the broker.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {

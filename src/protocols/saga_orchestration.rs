@@ -84,10 +84,6 @@ pub mod services;
 
 mod formatting;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::saga_orchestration::*;
-
 /// The messages between the orchestrator and the services.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {

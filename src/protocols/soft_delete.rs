@@ -56,10 +56,6 @@ pub mod settings;
 
 mod guarantees;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::soft_delete::*;
-
 /// The server is the first node.
 const SERVER: NodeId = NodeId(0);
 

@@ -61,10 +61,6 @@ mod formatting;
 mod guarantees;
 mod presumption;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::two_phase_commit::*;
-
 /// The messages of the two phases and of the termination protocol.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {

@@ -77,10 +77,6 @@ mod recovery;
 
 mod standby;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::wal::*;
-
 const PAGE_FILE: FileName = FileName::only("pages");
 const CHECKPOINT_FILE: FileName = FileName::only("checkpoint");
 const CHECKPOINT_TMP_FILE: FileName = FileName::only("checkpoint.tmp");

@@ -92,10 +92,6 @@ use plotters::{
     prelude::*,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::charts::*;
-
 /// A rendered chart and its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chart {

@@ -14,10 +14,6 @@
 use super::text::{display_width, pad, sanitize};
 use std::fmt::Write;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::heat_map::*;
-
 /// The outcomes of injecting each fault at each event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeatMap {

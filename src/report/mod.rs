@@ -21,8 +21,6 @@
 
 mod prelude;
 
-mod compat;
-
 pub mod screen;
 
 pub mod highlights;
@@ -57,9 +55,7 @@ pub mod facts;
 
 pub(crate) mod events;
 
-// Public only for the released names that it re-exports.
-#[doc(hidden)]
-pub mod story;
+pub(crate) mod story;
 
 pub(crate) mod panic;
 
@@ -79,7 +75,3 @@ pub mod event_format;
 
 #[cfg(test)]
 pub(crate) mod fixture;
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;

@@ -41,10 +41,6 @@ use crate::{
 use anstyle::{AnsiColor, Style};
 use std::fmt::Write as _;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::screen::*;
-
 /// A scenario's expectation and whether the run met it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectationSummary {

@@ -18,10 +18,6 @@ use crate::{base::order::Order as _, report::prelude::*};
 use serde_json::Value;
 use std::fmt::Write as _;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::side_by_side::*;
-
 /// Selects the rows of a comparison to display.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowFilter {

@@ -56,13 +56,6 @@ pub(crate) use request::RequestStory;
 pub(super) use setup::safeguard;
 pub(crate) use step::{Step, StepKind};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::failure_summary::{
-    failure_summary, failure_summary as story, how_decision_was_learned,
-    how_decision_was_learned as learned,
-};
-
 use super::{
     panic::{first_panic, shown_name},
     text::sanitize,

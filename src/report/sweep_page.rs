@@ -20,10 +20,6 @@ use crate::{
 };
 use std::fmt::Write as _;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::sweep_page::*;
-
 /// The sweep results for one variation of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SweepCase {

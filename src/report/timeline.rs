@@ -26,10 +26,6 @@ use crate::{
 };
 use std::{collections::BTreeSet, fmt::Write as _};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::timeline::*;
-
 /// The width, time range and event filter of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimelineOptions {

@@ -10,8 +10,6 @@
 
 mod prelude;
 
-mod compat;
-
 pub(crate) mod missing_program;
 pub mod model;
 mod node_limit;
@@ -67,7 +65,3 @@ pub(crate) mod file_system;
 pub(crate) mod findings;
 
 pub mod catalogue;
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;

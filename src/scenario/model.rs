@@ -40,10 +40,6 @@ use crate::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::IgnoredAny};
 use std::borrow::Cow;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::model::*;
-
 crate::settings! {
     /// A scenario file.
     #[derive(Clone, Debug, Deserialize)]

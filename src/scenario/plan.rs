@@ -44,10 +44,6 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::plan::*;
-
 /// A scenario that can be run.
 pub struct Plan {
     /// The scenario's file stem.

@@ -30,10 +30,6 @@ use crate::{
     scenario::prelude::*,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::presets::*;
-
 /// The documented default configuration of a real system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Preset {

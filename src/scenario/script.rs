@@ -32,10 +32,6 @@ use crate::{
 use serde::{Deserialize, Serialize, Serializer};
 use std::ops::Range;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::script::*;
-
 /// A script as written in a scenario, before names are resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -46,10 +46,6 @@ use std::fmt::Write;
 /// A scripted client request.
 pub use crate::workload::requests::ScriptedRequest;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::write::*;
-
 /// An editable scenario without randomness, which can be written to a file.
 #[derive(Clone, Debug)]
 pub struct Draft {

@@ -33,10 +33,6 @@ use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 
 pub mod table;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::ablate::*;
-
 /// A scenario that is run with one protocol step skipped at a time.
 pub struct AblationScenario {
     /// The path of the scenario file.

@@ -47,10 +47,6 @@ use crate::{
     search::prelude::*,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::block::*;
-
 /// Calls a closure, and converts a panic into an error with its message and location.
 pub type PanicCatcher = dyn Fn(&mut dyn FnMut()) -> Result<(), String> + Sync;
 

@@ -37,10 +37,6 @@ use crate::{
     search::prelude::*,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::branch::*;
-
 /// Messages with more characters than this are shown as just their message type.
 const TEXT_MAX: usize = 40;
 

@@ -11,10 +11,6 @@
 
 use crate::search::prelude::*;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::divergence::*;
-
 /// A trace event, reduced to the fields needed for comparing runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventSummary {

@@ -59,10 +59,6 @@ use crate::{
 use clients::SentRequest;
 use std::sync::Arc;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::export::*;
-
 /// The time between consecutive actions, unless a timer determines it.
 const ACTION_INTERVAL: Duration = Duration::from_micros(100);
 

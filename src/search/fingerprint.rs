@@ -30,10 +30,6 @@ use std::{fmt, str::FromStr};
 
 pub use shape::normalize_witness;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::fingerprint::*;
-
 /// The identity of a failure: the violated property and a hash of the failure kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fingerprint {

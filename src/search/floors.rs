@@ -21,10 +21,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::floors::*;
-
 /// The suffix of a floor that needs one injection of a fault rule, with or without an effect, in
 /// any sweep of at least its number of seeds.
 const INJECTED: &str = ":injected";

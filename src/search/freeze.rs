@@ -41,10 +41,6 @@ use crate::{
     search::prelude::*,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::freeze::*;
-
 /// Converts a recorded run into a scenario without randomness that expects the run's violations.
 pub fn freeze(plan: &Plan, run: &Run) -> Draft {
     let setup = &plan.setup;

@@ -23,10 +23,6 @@ use super::{
 use crate::{blueprint::coverage::ModelCoverage, search::prelude::*};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::lines::*;
-
 /// The schema identifier on every line.
 const SCHEMA: &str = "splitbrain.event/1";
 

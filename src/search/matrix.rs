@@ -58,10 +58,6 @@ mod baseline;
 mod faults;
 mod images;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::matrix::*;
-
 /// Calls a closure, and converts a panic into an error with its message and location.
 pub type PanicCatcher = dyn Fn(&mut dyn FnMut()) -> Result<(), String>;
 

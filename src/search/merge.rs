@@ -33,10 +33,6 @@ use crate::{
 };
 use std::collections::{BTreeMap, VecDeque};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::merge::*;
-
 /// A sweep reassembled from the shards that ran on separate machines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MergedSweep {

@@ -12,8 +12,6 @@
 mod observed;
 mod prelude;
 
-mod compat;
-
 pub mod fingerprint;
 
 pub mod divergence;
@@ -69,7 +67,3 @@ pub(crate) mod scale;
 pub mod stepper;
 
 pub mod branch;
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;

@@ -16,10 +16,6 @@ use chrono::NaiveDate;
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::quarantine::*;
-
 /// A calendar date, such as `2026-12-31`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]

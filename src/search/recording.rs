@@ -27,10 +27,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::recording::*;
-
 /// The schema identifier of the file format.
 pub const SCHEMA: &str = "splitbrain.run/2";
 

@@ -19,10 +19,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::seeds::*;
-
 /// The number of seeds per batch (block). A sweep's last batch may have fewer.
 pub const SEEDS_PER_BLOCK: u64 = 256;
 

@@ -55,10 +55,6 @@ use bounds::Bounds;
 use cause::{Cause, CauseChecks};
 use std::{ops::Range, sync::Arc};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::shrink::*;
-
 /// The result of shrinking a failure.
 #[derive(Clone, Debug)]
 pub struct ShrinkResult {

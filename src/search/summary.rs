@@ -47,10 +47,6 @@ use crate::{
 };
 use std::{cell::RefCell, fmt::Write as _};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::summary::*;
-
 /// The width of the label column, including padding.
 const MARGIN: usize = 10;
 

@@ -40,10 +40,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::{ops::ControlFlow, sync::PoisonError};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::sweep::*;
-
 /// The parameters that identify a sweep. The headers of its shards differ only in `slice`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

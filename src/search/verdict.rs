@@ -24,10 +24,6 @@ use crate::base::text::plural::{join_with_and, plural};
 use crate::engine::faults::chaos::Chaos;
 use crate::engine::sim::progress::{INTERNAL_HANG_PREFIX, is_hang};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::verdict::*;
-
 /// The overall verdict of a sweep, with its reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SweepVerdict {

@@ -47,10 +47,6 @@ pub(crate) use self::{
 };
 pub use script::{Counterfactual, CounterfactualKind, CounterfactualOutcome, counterfactuals};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::why::*;
-
 pub(crate) use crate::scenario::load::Override;
 
 /// The percentage of the budget after which the search for causes stops.

@@ -21,10 +21,6 @@ use crate::base::{
     time::Duration,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::closed_forms::*;
-
 /// A named formula that predicts a metric.
 pub struct ClosedForm {
     /// The name used in study files.

@@ -19,10 +19,6 @@
 
 use crate::search::confidence::Interval;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::estimate::*;
-
 /// One seed's contribution to a ratio: a sum and a count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SeedSample {

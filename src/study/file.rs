@@ -31,10 +31,6 @@ use crate::base::text::{
 };
 use serde::Deserialize;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::file::*;
-
 /// A parsed and validated study.
 pub struct Study {
     /// The source text, to which all spans refer.

@@ -27,10 +27,6 @@ use crate::{
     scenario::{load::load, plan::Plan, registry::Registry},
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::grid::*;
-
 /// Increment when a metric or estimator changes meaning, to invalidate cached results.
 const STUDY_EPOCH: u32 = 2;
 

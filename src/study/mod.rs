@@ -9,8 +9,6 @@
 //! All cells use the same seeds (common random numbers), so differences come from the settings
 //! instead of random variation. This module spawns no threads and opens no files.
 
-mod compat;
-
 pub mod file;
 
 pub mod closed_forms;
@@ -25,7 +23,3 @@ pub mod run;
 
 pub mod plots;
 pub mod table;
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;

@@ -45,10 +45,6 @@ use crate::{
     vocabulary::patterns::AddsUp,
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::observed::*;
-
 /// The data of a finished run that metrics can read.
 pub struct RunObservations<'a> {
     /// The names of nodes, roles, messages, records and steps.

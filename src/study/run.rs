@@ -27,10 +27,6 @@ use crate::{
 };
 use std::ops::ControlFlow;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::run::*;
-
 /// The number of seeds per batch. The last batch of a combination of settings may be smaller.
 pub const BLOCK: u64 = 32;
 

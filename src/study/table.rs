@@ -25,10 +25,6 @@ use crate::{
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::table::*;
-
 /// The results of a completed study.
 pub struct StudyResults<'a> {
     /// The study that was run.

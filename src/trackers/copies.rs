@@ -15,10 +15,6 @@
 use super::commit_scope::{CommitScope, CommitScopes};
 use crate::trackers::prelude::*;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::copies::*;
-
 /// A change that a source committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommittedChange {

@@ -12,10 +12,6 @@
 
 use crate::trackers::prelude::*;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::logs::*;
-
 /// The lag of a log replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogLag {

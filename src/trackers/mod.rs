@@ -24,8 +24,6 @@
 
 mod prelude;
 
-mod compat;
-
 pub mod prepared;
 
 // Delays between an action and its effect.
@@ -52,10 +50,6 @@ use crate::{
     base::time::Time,
     engine::sim::runner::{RunSummary, StopReason},
 };
-
-#[doc(hidden)]
-#[deprecated]
-pub use compat::root::*;
 
 /// Returns the time up to which the run was simulated. Open intervals are measured up to this time.
 pub fn simulated_until(end: &RunSummary) -> Time {

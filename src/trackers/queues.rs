@@ -11,10 +11,6 @@
 
 use crate::{base::table::Set, trackers::prelude::*};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::queues::*;
-
 /// The kind of queue, defined by the facts that start and end an item's wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueKind {

@@ -18,10 +18,6 @@ use crate::{
     vocabulary::patterns::{Debited, LostDisk, RestoreBegins, RestoreEnds, RollsBack},
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::restores::*;
-
 /// A completed restore from backup.
 #[derive(Clone, Copy, Debug)]
 pub struct Restore {

@@ -13,10 +13,6 @@
 
 use crate::{base::table::Set, engine::events::facts::SagaOutcome, trackers::prelude::*};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::sagas::*;
-
 /// The effect of a saga step or its compensation at a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StepEffect {

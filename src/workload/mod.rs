@@ -23,8 +23,6 @@
 
 mod prelude;
 
-mod compat;
-
 use crate::{base::settings::ArgumentSchema, workload::prelude::*};
 use std::sync::Arc;
 

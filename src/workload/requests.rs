@@ -33,10 +33,6 @@ use custom::CustomRequest;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::requests::*;
-
 /// The workload's registry entry.
 pub(super) const ENTRY: WorkloadEntry =
     WorkloadEntry { name: "Requests", summary: "a list of requests at given times", build };

@@ -369,48 +369,6 @@ fn explain_searches_the_book_and_prints_its_sections() {
     );
 }
 
-/// The pages of the releases up to 0a82f008, from `git ls-tree`. The summary and the generated pages
-/// (the reference and the exercises) are omitted, because `explain` does not print them.
-const RELEASED_PAGES: &str = "
-    application_stack applications beside_others chaos checkers compatibility course/how_to_work
-    course/teachers defaults editors extending five_minutes gaps hacking hunting introduction
-    labs/idempotent_consumer labs/index labs/quorum_register labs/two_phase_commit models my_log
-    my_nodes performance pipelines playground postgresql program_interface
-    protocols/backup_restore protocols/cdc protocols/cqrs protocols/data_sync
-    protocols/event_sourcing protocols/idempotency_key protocols/locking protocols/migration
-    protocols/multi_master protocols/outbox protocols/primary_replica protocols/quorum
-    protocols/raft protocols/retry_storm protocols/saga_choreography protocols/saga_orchestration
-    protocols/services protocols/soft_delete protocols/system protocols/two_phase_commit
-    protocols/wal pytest python_nodes python_services race_fixture reading_a_timeline
-    reference/keyed_tables reports rules rust_libraries scenarios stories studies
-    system/cheat_sheet system/components system/queues system/races system/server system/sql
-    system/tutorial system/views textbook labs/write_ahead_log protocol_reference storage_engines
-    file_systems published_bugs recipes upgrading";
-
-#[test]
-fn explain_finds_every_released_page() {
-    for name in RELEASED_PAGES.split_whitespace() {
-        let page = succeeds(&["explain", &format!("{name}.md")]);
-        assert!(page.starts_with('#'), "{name}: {page}");
-    }
-}
-
-#[test]
-fn an_anchor_of_a_moved_page_leads_to_its_section_or_else_to_the_moved_page() {
-    for (address, heading) in [
-        ("gaps.md", "## What a pass covers"),
-        ("book/src/gaps.md#requests", "### Requests"),
-        ("my_nodes.md#sagas", "## Node logs"),
-        ("postgresql.md#recording-a-history", "## Checking PostgreSQL"),
-        ("checkers.md#registers", "## Verdicts"),
-        ("checkers.md#safety-and-liveness", "## Deadlines"),
-        ("protocols/system.md#keyed-tables", "# Keyed tables"),
-        ("rules.md#formats", "### Application log formats"),
-    ] {
-        assert_eq!(succeeds(&["explain", address]).lines().next(), Some(heading), "{address}");
-    }
-}
-
 #[test]
 #[ignore = "slow"]
 fn explain_search_searches_even_if_the_term_has_a_page() {

@@ -158,9 +158,7 @@ const CHECKER_IMPORTS: [&str; 13] = [
 
 #[test]
 fn imports_follow_the_dependency_table() {
-    let mut sources = src();
-    sources.retain(|source| source.stem() != "compat"); // A released path stays where it was.
-    enforce("this import is not allowed", &sources, |source, broken| {
+    enforce("this import is not allowed", &src(), |source, broken| {
         for (line, names) in source.imports() {
             let target = names.first().map_or("", String::as_str);
             let is_macro = MACROS.iter().find(|(name, _)| *name == target);
@@ -218,7 +216,7 @@ fn no_protocol_imports_another() {
         for (line, names) in source.imports() {
             let is_pattern = names.get(1).is_some_and(|name| patterns.contains(name));
             let another = is_pattern && names[0] == "protocols" && names[1] != own;
-            if another && !["mod", "compat"].contains(&source.stem()) {
+            if another && source.stem() != "mod" {
                 broken.push((line, names.join("::")));
             }
         }

@@ -45,13 +45,13 @@ pub(crate) fn all_rust() -> Vec<Source> {
     src().into_iter().chain(rust_files_below("tests")).collect()
 }
 
-/// Returns the names of the modules directly in `folder`, except `mod`, `compat` and `prelude`.
+/// Returns the names of the modules directly in `folder`, except `mod` and `prelude`.
 pub(crate) fn registered(folder: &str) -> Vec<String> {
     let is_direct_child =
         |source: &Source| source.path.matches('/').count() == folder.matches('/').count() + 1;
     let files = rust_files_below(folder).into_iter().filter(is_direct_child);
     let stems = files.map(|source| String::from(source.stem()));
-    stems.filter(|stem| !["mod", "compat", "prelude"].contains(&stem.as_str())).collect()
+    stems.filter(|stem| !["mod", "prelude"].contains(&stem.as_str())).collect()
 }
 
 /// Returns the module path of every built-in checker, such as `sagas/saga_isolation`.

@@ -37,10 +37,6 @@ use super::suggestion::{Fix, Offer};
 
 pub(crate) use recovery::Omissions;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::base::compat::text_decode::*;
-
 /// Deserializes the value at `span`.
 ///
 /// # Errors

@@ -32,7 +32,3 @@ pub(crate) mod suggestion;
 pub(crate) mod wrap;
 
 pub(crate) mod xml;
-
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::text::*;

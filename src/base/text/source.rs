@@ -26,10 +26,6 @@ pub use self::edit::{EditedText, Insertion, splice};
 pub(crate) use self::edit::{comma_after, indentation};
 pub use self::path::PathError;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::base::compat::text_source::*;
-
 /// A half-open byte range in a source text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {

@@ -19,10 +19,6 @@ use crate::base::{table::Table, text_interner::TextInterner};
 
 pub use crate::logs::history::{EventPosition, Timing};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::checkers::compat::history_calls::*;
-
 /// All client calls of a run, with their interned values.
 #[derive(Clone, Debug, Default)]
 pub struct History {

@@ -41,10 +41,6 @@ pub use self::{
 };
 use calls::{Call, Value};
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::history::*;
-
 /// The object model, initial state and search limit for checking a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelConfig {

@@ -11,10 +11,6 @@
 
 use crate::explore::{model::Model, prelude::*};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::explore::compat::models_deliveries::*;
-
 /// The maximum number of independent messages.
 pub(super) const INDEPENDENT_MAX: u32 = 24;
 pub(super) const LOG_MAX: u32 = 10;

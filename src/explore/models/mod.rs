@@ -34,10 +34,6 @@ use std::ops::{ControlFlow, RangeInclusive};
 use transaction_commit::TransactionCommit;
 use two_phase::TwoPhase;
 
-#[doc(hidden)]
-#[deprecated]
-pub use super::compat::models::*;
-
 /// The message delivery semantics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Network {

@@ -22,10 +22,6 @@ use crate::{
     scenario::{custom_history::expand_citations, plan::Plan},
 };
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::explore::compat::world_witness::*;
-
 /// An event cited as evidence of a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CitedStep {

@@ -10,10 +10,6 @@ use super::projections::ViewKind;
 use crate::protocols::prelude::*;
 use serde::Deserialize;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::cqrs_settings::*;
-
 /// The maximum number of read models.
 const VIEWS_MAX: usize = 30;
 

@@ -22,10 +22,6 @@ use serde::Deserialize;
 
 use super::Schema;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::data_sync_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -18,10 +18,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::idempotency_key_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -15,10 +15,6 @@ use super::settings::Approach;
 use crate::{base::debug_text::debug_text, base::ids::NodeId, vocabulary::patterns::Moves};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::migration_phases::*;
-
 /// The shared store that initially holds all tables.
 const OLD_STORE: NodeId = NodeId(2);
 

@@ -25,10 +25,6 @@ use crate::{
 };
 use serde::Deserialize;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::outbox_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -21,10 +21,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::primary_replica_log::*;
-
 /// A period with at most one primary. Terms are numbered from 1.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Term(pub u32);

@@ -16,10 +16,6 @@ use crate::{
 };
 use serde::Deserialize;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::quorum_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, Deserialize)]

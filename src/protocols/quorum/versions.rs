@@ -20,10 +20,6 @@ use std::fmt;
 
 pub use crate::blocks::version_vector::{Tag, VersionVector};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::quorum_versions::*;
-
 /// The policy for concurrent versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SiblingPolicy {

@@ -16,10 +16,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::saga_orchestration_journal::*;
-
 crate::tables! {
     /// The orchestrator's tables, keyed by saga number.
     pub enum Row by Table {

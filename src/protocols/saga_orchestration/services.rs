@@ -27,10 +27,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::{fmt, sync::Arc};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::saga_orchestration_services::*;
-
 crate::tables! {
     /// The tables of a service.
     pub enum Row by Table {

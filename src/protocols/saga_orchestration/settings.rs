@@ -25,10 +25,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::saga_orchestration_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, Deserialize)]

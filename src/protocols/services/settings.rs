@@ -12,10 +12,6 @@ use crate::{base::settings::Described as _, blocks::rpc, protocols::prelude::*};
 use serde::Deserialize;
 use std::ops::Range;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::services_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, Deserialize)]

@@ -15,10 +15,6 @@ use crate::{
 };
 use serde::Deserialize;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::two_phase_commit_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, Deserialize)]

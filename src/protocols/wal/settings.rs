@@ -13,10 +13,6 @@ use crate::{
 };
 use serde::Deserialize;
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::protocols::compat::wal_settings::*;
-
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, Deserialize)]

@@ -23,10 +23,6 @@ use crate::{
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fmt::Write};
 
-#[doc(hidden)]
-#[deprecated]
-pub use crate::search::compat::ablate_table::*;
-
 /// The parameters of an ablation, as shown in its report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AblationHeader {
