@@ -29,6 +29,7 @@ fn a_released_shard_merges_with_a_new_one_into_the_result_of_the_whole_sweep() {
     assert_shard_merges("d3be1a48");
     assert_shard_merges("b89f7f42");
     assert_shard_merges("0a82f008");
+    assert_shard_merges("73b930af");
 }
 
 #[test]
@@ -83,6 +84,27 @@ fn a_quarantine_of_released_fingerprints_still_matches_their_failures() {
     );
 }
 
+/// The scenarios state no version, so a correction of their models must keep these fingerprints.
+#[test]
+fn a_released_quarantine_still_matches_the_failures_of_the_core_protocols() {
+    let folder = Folder::new("quarantine_of_protocols").with_released("73b930af/quarantine");
+    for (scenario, fingerprints) in [
+        ("quorum", vec!["linearizable/a2c4c5"]),
+        ("saga_choreography", vec!["rules.paid_or_released/0716aa", "saga.termination/d1b453"]),
+        ("saga_orchestration", vec!["saga.balance/7d1f47", "saga.termination/d1b453"]),
+        ("two_phase_commit", vec!["atomic_commit.agreement/888997", "conservation/f97088"]),
+        ("wal", vec!["recovery.acknowledged/a2cf31"]),
+    ] {
+        let sweep = format!("sweep {scenario}.ron -n 2 --config quarantine.ron --today 2026-12-31");
+
+        let report = &results(&folder, 0, &sweep)[0];
+
+        let expected: Value = fingerprints.iter().map(|it| json!([it, "2030-12-31"])).collect();
+        let failures = report["failures"].as_array().unwrap();
+        assert_eq!(pairs(failures, "fingerprint", "quarantined_until"), expected, "{scenario}");
+    }
+}
+
 #[test]
 fn released_exports_keep_their_verdicts() {
     assert_exports_keep_verdicts("3c5fa986", "not_exercised");
@@ -107,6 +129,19 @@ fn assert_exports_keep_verdicts(release: &str, no_orphans: &str) {
             ["end_to_end.no_orphans", no_orphans],
         ])
     );
+}
+
+#[test]
+fn the_released_exports_of_version_7_keep_their_verdicts() {
+    let folder = Folder::new("exports_of_version_7").with_released("73b930af/exports");
+    for (command, property) in [
+        ("judge history.jsonl", "linearizable"),
+        ("judge events.jsonl --rules rules.ron", "rules.invoiced_once"),
+        ("judge facts.jsonl", "end_to_end.writes_kept"),
+    ] {
+        let verdicts = pairs(&results(&folder, 1, command), "property", "verdict");
+        assert_eq!(verdicts, json!([[property, "violated"]]), "{command}");
+    }
 }
 
 #[test]
@@ -170,6 +205,32 @@ fn a_released_checkpoint_of_format_3_resumes_and_reaches_the_states_of_a_new_sea
     assert_eq!(resumed["distinct"], results(&folder, 0, explore)[0]["distinct"]);
 }
 
+/// A checkpoint's id hashes the options of its search. Each option differs from its default in one of
+/// these searches.
+#[test]
+fn released_checkpoints_resume_with_the_options_that_saved_them() {
+    let folder = Folder::new("checkpoints_with_options").with_released("73b930af/checkpoint");
+    let multiset = "--network multiset --loss 1 --duplicate 2 --firings 0 --operations 2 --seed 3";
+    let ordered = "--timers ordered --crashes 1 --firings 2 --seed 5";
+    for (scenario, options, checkpoint, code, states) in [
+        ("register", multiset, "register", 0, 687),
+        ("transfer", ordered, "transfer", 0, 2243),
+        // A search without checks is inconclusive.
+        ("transfer", "--no-checks --firings 1", "unchecked", 3, 41),
+    ] {
+        let resume = format!(
+            "explore {scenario}.ron {options} --checkpoint {checkpoint}.checkpoint -f json"
+        );
+
+        let (stdout, stderr) = folder.call(code, &resume.split(' ').collect::<Vec<_>>());
+
+        assert!(stderr.contains("resuming from") && !stderr.contains("restarting"), "{stderr}");
+        let report = &serde_json::from_str::<Value>(&stdout).unwrap()[0];
+        assert_eq!(report["end"], "exhausted", "{checkpoint}");
+        assert_eq!(report["distinct"], states, "{checkpoint}");
+    }
+}
+
 #[test]
 fn a_released_guard_fails_with_its_bug_and_passes_after_the_repair() {
     let folder = Folder::new("guard").with_released("0a82f008/guards");
@@ -180,7 +241,52 @@ fn a_released_guard_fails_with_its_bug_and_passes_after_the_repair() {
     folder.call(0, &["sweep", "lost_decision.ron", "-n", "2", "--set", "ablate=[]"]);
 }
 
-/// Each driver has one thread and a planted bug. Its recording has kills and power failures.
+/// `allow_unexercised.ron` is the same guard with that field, which must not hide the bug.
+#[test]
+fn a_released_guard_with_near_runs_fails_with_its_bug() {
+    let folder = Folder::new("guard_with_near_runs").with_released("73b930af/guards");
+    for guard in ["lost_decision.ron", "allow_unexercised.ron"] {
+        let (stdout, _) = folder.call(1, &["sweep", guard, "-n", "2"]);
+        assert!(stdout.contains("atomic_commit.agreement/888997"), "{stdout}");
+    }
+}
+
+#[test]
+fn a_released_recording_of_a_near_run_replays() {
+    let folder = Folder::new("near_run").with_released("73b930af/guards");
+
+    let (stdout, _) = folder.call(0, &["replay", "near.run", "-f", "jsonl"]);
+
+    assert_eq!(serde_json::from_str::<Value>(&stdout).unwrap()["same"], true, "{stdout}");
+}
+
+/// The shard is from a sweep after the repair. It has all four seeds, and half of the near runs.
+#[test]
+fn a_released_shard_of_a_guard_merges_with_its_near_runs() {
+    let folder = Folder::new("shard_of_guard").with_released("73b930af/guards");
+    let second_half = "sweep lost_decision.ron -n 4 --set ablate=[] --partition slice:2/2 -f jsonl";
+    let (shard, _) = folder.call(0, &second_half.split(' ').collect::<Vec<_>>());
+    folder.write("shard_2_of_2.jsonl", &shard);
+
+    let merged = &results(&folder, 0, "merge shard_1_of_2.jsonl shard_2_of_2.jsonl")[0];
+
+    assert_eq!(merged["ending"], "complete");
+    assert_eq!(merged["counts"]["hashes"], "3cb9a9ca729541b2177c64d63387adf8");
+    assert_eq!(merged["guard"]["near_runs"], 48);
+}
+
+/// The files are the scenario of `new servers` and its guard. A seed of `Servers` can change with any
+/// release, so they only have to load.
+#[test]
+fn a_released_scenario_and_guard_of_servers_load() {
+    let folder = Folder::new("servers").with_released("73b930af/servers");
+
+    folder.call(0, &["check", "store.ron", "guard.ron"]);
+    folder.call(0, &["check", "guard.ron", "--original"]);
+}
+
+/// Each driver has a planted bug. A recording has kills and power failures, and its driver has one
+/// thread, because the order of several can change when a program is rebuilt.
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod engine {
     use super::{Folder, Value};
@@ -197,34 +303,54 @@ mod engine {
         folder.call(code, &["sweep", guard, "-n", "3", "--program", program]).0
     }
 
+    fn compile(folder: &Folder, driver: &str) {
+        let mut compiler = Command::new("cc");
+        compiler.current_dir(folder.path()).args(["-o", driver]).arg(format!("{driver}.c"));
+        assert!(compiler.status().unwrap().success());
+    }
+
+    /// The driver of 73b930af calls `syncfs`, so that its recording differs in version 6.
     #[test]
     #[ignore = "slow"]
     fn the_released_recording_and_guard_of_a_driver_in_c_keep_their_results() {
-        let folder = Folder::new("engine_in_c").with_released("0a82f008/engine");
-        let mut compiler = Command::new("cc");
-        compiler.current_dir(folder.path()).args(["-o", "journal", "journal.c"]);
-        assert!(compiler.status().unwrap().success());
+        for files in ["0a82f008/engine", "73b930af/engine"] {
+            let folder = Folder::new("engine_in_c").with_released(files);
+            compile(&folder, "journal");
 
-        assert_replays(&folder, "journal.run", "./journal");
+            assert_replays(&folder, "journal.run", "./journal");
 
-        let screen = sweep(&folder, 1, "journal_guard.ron", "./journal");
-        assert!(screen.contains("stable_recovery"), "{screen}");
-        sweep(&folder, 0, "journal_guard.ron", "./journal repaired");
+            let screen = sweep(&folder, 1, "journal_guard.ron", "./journal");
+            assert!(screen.contains("stable_recovery"), "{screen}");
+            sweep(&folder, 0, "journal_guard.ron", "./journal repaired");
+        }
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn the_released_guard_of_a_driver_with_threads_keeps_its_results() {
+        let folder = Folder::new("engine_with_threads").with_released("73b930af/engine");
+        compile(&folder, "threads");
+
+        let screen = sweep(&folder, 1, "threads_guard.ron", "./threads");
+        assert!(screen.contains("crash_consistency"), "{screen}");
+        sweep(&folder, 0, "threads_guard.ron", "./threads repaired");
     }
 
     #[test]
     #[ignore = "slow, and needs Python"]
     fn the_released_recording_and_guard_of_a_driver_in_python_keep_their_results() {
-        let folder = Folder::new("engine_in_python").with_released("0a82f008/engine");
+        for files in ["0a82f008/engine", "73b930af/engine"] {
+            let folder = Folder::new("engine_in_python").with_released(files);
 
-        assert_replays(&folder, "store.run", "python3 store.py");
+            assert_replays(&folder, "store.run", "python3 store.py");
 
-        let screen = sweep(&folder, 1, "store_guard.ron", "python3 store.py");
-        assert!(screen.contains("crash_consistency"), "{screen}");
+            let screen = sweep(&folder, 1, "store_guard.ron", "python3 store.py");
+            assert!(screen.contains("crash_consistency"), "{screen}");
 
-        let driver = fs::read_to_string(folder.path().join("store.py")).unwrap();
-        folder.write("store.py", &driver.replace("# self.file.truncate", "self.file.truncate"));
-        sweep(&folder, 0, "store_guard.ron", "python3 store.py");
+            let driver = fs::read_to_string(folder.path().join("store.py")).unwrap();
+            folder.write("store.py", &driver.replace("# self.file.truncate", "self.file.truncate"));
+            sweep(&folder, 0, "store_guard.ron", "python3 store.py");
+        }
     }
 }
 

@@ -26,7 +26,7 @@ struct Release {
     failure: &'static str,
 }
 
-const RELEASES: [Release; 5] = [
+const RELEASES: [Release; 6] = [
     Release {
         folder: "runs",
         schema: "splitbrain.run/1",
@@ -66,6 +66,15 @@ const RELEASES: [Release; 5] = [
         recordings: 3,
         shrunk_scenarios: 2,
         failure: "torn_log",
+    },
+    // Its `node_lists.ron` is not shrunk, because `shrink` writes one rule for each node.
+    Release {
+        folder: "73b930af/runs",
+        schema: "splitbrain.run/2",
+        version: 7,
+        recordings: 9,
+        shrunk_scenarios: 8,
+        failure: "two_phase_commit",
     },
 ];
 

@@ -1,0 +1,1 @@
+"""A shop with one race and one crash bug, both in `views.py`."""
