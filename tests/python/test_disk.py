@@ -1,13 +1,10 @@
 """Tests a node's files through the JSON lines. `nodes/files.py` compares them with real files."""
 
-import subprocess
 import sys
-import tempfile
 import unittest
-from pathlib import Path
 from typing import Any
 
-from test_sdk import SDK, Effects, Program, answer, only, printed
+from test_sdk import Effects, Program, answer, only, printed
 
 FAILED_SYNC = {"error": "EIO", "message": "the sync failed"}
 OPEN = """
@@ -262,21 +259,6 @@ class Compatibility(unittest.TestCase):
             program = WithFiles(self, f"\n{definition}\n@on_request\n{handler}")
             program.boot()
             self.assertEqual(answer(program.request()), 3)
-
-    def test_released_copies_of_the_sdk_accept_the_feature(self) -> None:
-        for release in ["3c5fa986", "d3be1a48"]:
-            folder = tempfile.TemporaryDirectory()
-            self.addCleanup(folder.cleanup)
-            script = SDK.parents[1] / "tests/released/sdk.sh"
-            subprocess.run([script, release, folder.name], check=True)
-
-            class Released(WithFiles):
-                SDK_FOLDER = Path(folder.name)
-
-            methods = "\n@on_request\ndef go(self): return hasattr(self, 'disk')"
-            program = Released(self, methods)
-            program.boot()
-            self.assertEqual(answer(program.request()), 0)
 
 
 if __name__ == "__main__":

@@ -25,7 +25,6 @@ class Program:
 
     PROTOCOL = "Process"
     FEATURES: tuple[str, ...] = ()
-    SDK_FOLDER = SDK
     TEMPLATE = "{imports}\n{top}\nclass Mine(Node):{body}\nmain(Mine)\n"
 
     def __init__(
@@ -43,7 +42,7 @@ class Program:
             path = Path(site if name.startswith("lib") else folder.name, f"{name}.py")
             path.write_text(textwrap.dedent(source) if name != "node" else source, "utf-8")
         paths = {
-            "PYTHONPATH": f"{self.SDK_FOLDER}{os.pathsep}{site}",
+            "PYTHONPATH": f"{SDK}{os.pathsep}{site}",
             "PYTHONUSERBASE": folder.name,
         }
         self.error_output = Path(folder.name, "stderr")
@@ -105,6 +104,19 @@ class Service(Program):
     """A child process that runs a service whose one handler has the given body."""
 
     PROTOCOL = "System"
+    FEATURES: tuple[str, ...] = (
+        "savepoints",
+        "standby_sql",
+        "setup_cache",
+        "fixtures",
+        "redis",
+        "setups",
+        "startups",
+        "abandon",
+        "race_details",
+        "race_texts",
+        "race_cookies",
+    )
     TEMPLATE = (
         "{imports}\nfrom splitbrain.service import *\n"
         "@handler('app.go')\nasync def go(ctx):{body}\nmain()\n"
@@ -497,6 +509,18 @@ class UnreadExceptions(unittest.TestCase):
 
 
 class Services(unittest.TestCase):
+    def test_a_splitbrain_that_lacks_features_is_refused_at_hello(self) -> None:
+        class OfOlderSplitbrain(Service):
+            FEATURES = Service.FEATURES[:-2]
+
+        class Application(OfOlderSplitbrain):
+            TEMPLATE = "from splitbrain import app\napp.main()\n"
+
+        # Applications run only on Linux.
+        for kind in [OfOlderSplitbrain, *([Application] if sys.platform == "linux" else [])]:
+            error = kind(self, "\npass").hello["error"]
+            self.assertIn("which lacks race_texts, race_cookies\nupgrade splitbrain", error)
+
     def test_an_exception_after_two_reads_stands_only_if_they_are_current(self) -> None:
         service = Service(
             self,

@@ -1,7 +1,7 @@
-"""The recordings of each release reproduce, and its starter works with its own copy of the SDK.
+"""The recordings of each release reproduce, and its starter works, with the repository's SDK.
 
-`tests/released/COMMIT` has the starter as `new app` wrote it in `shop`, and the recordings with
-their programs in `server`. They are never regenerated or formatted. The SDK comes from git.
+`tests/released/COMMIT` has the starter as `new app` wrote it in `shop`, without its copy of the SDK,
+and the recordings with their programs in `server`. They are never regenerated or formatted.
 
 An application's trace hash covers the bytes that its driver sends and receives. So the tests use the
 packages of the recording, and allow for the ids of tables on another major version of the server.
@@ -18,10 +18,9 @@ import pytest
 from conftest import ROOT, SPLITBRAIN, violated
 
 RELEASED = ROOT / "tests/released"
-OTHER_SDK = "imported an SDK other than the released copy"
 
 
-@pytest.fixture(scope="module", params=["3c5fa986", "d3be1a48", "b89f7f42", "0a82f008"])
+@pytest.fixture(scope="module", params=["3c5fa986", "d3be1a48", "b89f7f42", "0a82f008", "73b930af"])
 def release(request):
     """Returns the folder of a release. A test that only some releases have names them."""
     return RELEASED / request.param
@@ -40,19 +39,13 @@ def packages(release, tmp_path_factory):
 
 
 @pytest.fixture
-def released(splitbrain, release, packages, tmp_path):
-    """Runs splitbrain in a copy of the starter, to which the recordings and programs are added.
-
-    Python looks for the SDK beside the program, and then in PYTHONPATH. That holds a package whose
-    import fails, in place of the repository's SDK and ahead of an installed one.
-    """
-    splitbrain.write("other/splitbrain/__init__.py", f"raise ImportError({OTHER_SDK!r})")
-    splitbrain.environment["PYTHONPATH"] = f"{tmp_path / 'other'}:{packages}"
+def released(splitbrain, release, packages):
+    """Runs splitbrain in a copy of the starter, to which the recordings and programs are added."""
+    splitbrain.environment["PYTHONPATH"] += f":{packages}"
 
     splitbrain.folder /= "shop"
     shutil.copytree(release / "server", splitbrain.folder)
     shutil.copytree(release / "shop", splitbrain.folder, dirs_exist_ok=True)
-    subprocess.run([RELEASED / "sdk.sh", release.name, splitbrain.folder], check=True)
     return splitbrain
 
 
@@ -90,15 +83,6 @@ def test_a_recording_of_a_python_service_replays(released):
     assert_identical_replay(released, "bank.run", program="bank.py", server=False)
 
 
-def use_sdk(released, packages, sdk):
-    """Replaces the starter's copies of the SDK and the plugin, unless `sdk` is "released"."""
-    if sdk == "repository":
-        shutil.rmtree(released.folder / "splitbrain")
-        if (plugin := released.folder / "pytest_splitbrain").exists():
-            shutil.rmtree(plugin)
-        released.environment["PYTHONPATH"] = f"{ROOT / 'sdk/python'}:{packages}"
-
-
 @pytest.mark.parametrize(
     ("release", "recording", "program"),
     [
@@ -113,13 +97,13 @@ def use_sdk(released, packages, sdk):
         ("0a82f008", "shop.run", "sim.py"),
         ("0a82f008", "tasks.run", "tasks.py"),
         ("0a82f008", "locks.run", "locks.py"),
+        ("73b930af", "shop.run", "sim.py"),
+        ("73b930af", "tasks.run", "tasks.py"),
+        ("73b930af", "locks.run", "locks.py"),
     ],
     indirect=["release"],
 )
-@pytest.mark.parametrize("sdk", ["released", "repository"])
-def test_a_recording_of_an_application_reproduces(released, packages, recording, program, sdk):
-    use_sdk(released, packages, sdk)
-
+def test_a_recording_of_an_application_reproduces(released, recording, program):
     saved = read_json(released.folder / recording)
     now = record_again(released, saved, program)
 
@@ -139,19 +123,13 @@ def test_a_recording_of_an_application_reproduces(released, packages, recording,
         assert_identical_replay(released, recording, program=program)
 
 
-def test_the_starter_finds_its_bugs_with_its_own_sdk(released):
+def test_the_starter_finds_its_bugs(released):
     # Without a `version`, the scenario follows the corrections of the models, as a user's does.
     report = released.sweep("shop.ron", "-n", 100, program="sim.py")
     assert violated(report) == {"rules.not_oversold", "rules.every_order_ships"}
 
 
-def test_the_starter_finds_no_sdk_without_its_own(released):
-    shutil.rmtree(released.folder / "splitbrain")
-    assert OTHER_SDK in released("run", "shop.ron", program="sim.py", code=None)
-
-
-@pytest.mark.parametrize("release", ["d3be1a48", "b89f7f42", "0a82f008"], indirect=True)
-@pytest.mark.parametrize("sdk", ["released", "repository"])
+@pytest.mark.parametrize("release", ["d3be1a48", "b89f7f42", "0a82f008", "73b930af"], indirect=True)
 @pytest.mark.parametrize(
     ("option", "phrases"),
     [
@@ -161,8 +139,7 @@ def test_the_starter_finds_no_sdk_without_its_own(released):
         ("--splitbrain-schedule=1@crash:actor.buy:1:4", ["all_or_nothing"]),
     ],
 )
-def test_the_starters_race_test_still_fails(released, packages, sdk, option, phrases):
-    use_sdk(released, packages, sdk)
+def test_the_starters_race_test_still_fails(released, option, phrases):
     inherited = released.environment.items()
     environment = {name: value for name, value in inherited if not name.startswith("PYTEST_")}
     environment["PATH"] = f"{Path(SPLITBRAIN).parent}:{environment['PATH']}"

@@ -184,12 +184,12 @@ class Server:
                 if event["on"] != "hello":
                     if (reply := self._answer(event, connection)) is not None:
                         connection.send(reply)
-                elif event["protocol"] == protocol:
-                    wire.FEATURES.update(event.get("features", ()))
-                    connection.send(wire.encode({"version": wire.VERSION, **declarations}))
+                elif problem := wire.check_hello(
+                    protocol, event["protocol"], event.get("features", ())
+                ):
+                    connection.send(wire.encode({"error": problem}))
                 else:
-                    error = f"it is written for {protocol}, not for {event['protocol']}"
-                    connection.send(wire.encode({"error": error}))
+                    connection.send(wire.encode({"version": wire.VERSION, **declarations}))
         finally:
             for instance in self._instances.values():
                 instance.close()

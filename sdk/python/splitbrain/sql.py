@@ -16,8 +16,6 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from . import wire
-
 if TYPE_CHECKING:
     from .service import Context
 
@@ -148,8 +146,6 @@ class SqlTransaction(Statements):
         #: For a savepoint, the transaction or savepoint around it.
         self._outer: SqlTransaction | None = None
         self._inner: SqlTransaction | None = None
-        if standby:
-            self._require("standby_sql")
 
     async def __aenter__(self) -> SqlTransaction:
         if self._number is not None:
@@ -191,10 +187,6 @@ class SqlTransaction(Statements):
             innermost = innermost._inner
         innermost._operations.append(operation)
 
-    def _require(self, feature: str) -> None:
-        if feature not in wire.FEATURES:
-            self._context._fail(RuntimeError(f"this splitbrain lacks {feature!r}; upgrade it"))
-
     async def _savepoint(self, verb: str) -> None:
         depth, outer = 0, self._outer
         while outer is not None:
@@ -202,7 +194,6 @@ class SqlTransaction(Statements):
         await self._request("sql", text=f"{verb} nested_{depth}", parameters=[])
 
     async def _define_savepoint(self, outer: SqlTransaction) -> None:
-        self._require("savepoints")
         if self._isolation is not None or self._standby:
             self._context._fail(ValueError("a nested transaction takes no isolation or standby"))
         if outer._inner is not None:

@@ -9,12 +9,28 @@ from __future__ import annotations
 import dataclasses
 import json
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NoReturn
 
 VERSION = 1
 #: The additions to the interface that splitbrain has offered in `hello`.
 FEATURES: set[str] = set()
+#: The additions that the SDK uses without a condition, by protocol.
+REQUIRED_FEATURES = {
+    "System": (
+        "savepoints",
+        "standby_sql",
+        "setup_cache",
+        "fixtures",
+        "redis",
+        "setups",
+        "startups",
+        "abandon",
+        "race_details",
+        "race_texts",
+        "race_cookies",
+    ),
+}
 #: The maximum number of effects of one reply. Printed text and the last effect take two more.
 EFFECTS_MAX = 9_998
 #: The maximum number of printed characters that are kept for one event.
@@ -68,6 +84,20 @@ def _create_encoder() -> Callable[[Any], str]:
 encode = _create_encoder()
 decode = json.JSONDecoder().decode
 _decode_prefix = json.JSONDecoder().raw_decode
+
+
+def check_hello(expected: str, protocol: str, features: Iterable[str]) -> str | None:
+    """Notes the features, and returns the error if a program for `expected` cannot run."""
+    FEATURES.update(features)
+    if protocol != expected:
+        return f"it is written for {expected}, not for {protocol}"
+    if missing := [name for name in REQUIRED_FEATURES.get(protocol, ()) if name not in FEATURES]:
+        return (
+            f"its SDK is newer than this splitbrain, which lacks {', '.join(missing)}\n"
+            "upgrade splitbrain to the release that the SDK comes from"
+        )
+    return None
+
 
 _warned: set[str] = set()
 

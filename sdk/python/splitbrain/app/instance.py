@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .. import guards, isolation, wire
+from .. import isolation, wire
 from ..isolation import Sandbox
 from . import addresses, background, database, failures, places, processes, setup_cache, threads
 from .errors import reason_of
@@ -160,8 +160,6 @@ class Instance:
         request.id = next(self._request_ids)
         self._waiters[request.id] = SCHEDULER.caller()
         if timeout is not None:
-            if "abandon" not in wire.FEATURES:
-                guards.refuse("`ctx.within` needs a newer splitbrain")
             request.timeout = nanoseconds(timeout)
         self.add(request)
 

@@ -300,7 +300,6 @@ class UseCache(Effect):
 @dataclass
 class RedisSend(Effect):
     do = "redis_send"
-    optional = ("claims",)
     connection: int
     first: bool
     task: int | None
@@ -311,7 +310,7 @@ class RedisSend(Effect):
     writes: list[str | None]
     timeout: int | None
     #: Whether it may be an attempt to take a lock.
-    claims: bool | None = None
+    claims: bool
 
 
 @dataclass

@@ -170,9 +170,8 @@ def _run_instance(
 
 def _greet(hello: Hello) -> Greeting:
     """Ends the import."""
-    wire.FEATURES.update(hello.features)
-    if hello.protocol != "System":
-        return Greeting(error=f"it is written for System, not for {hello.protocol}")
+    if error := wire.check_hello("System", hello.protocol, hello.features):
+        return Greeting(error=error)
     for warm_up in REGISTRY.before_forks:
         warm_up()
     has_redis = links.prepare()
@@ -188,11 +187,6 @@ def _greet(hello: Hello) -> Greeting:
     gc.freeze()
 
     application = _additions(has_redis)
-    for feature in application:
-        if feature not in wire.FEATURES:
-            return Greeting(
-                error=f"it has {feature}, which this splitbrain lacks: update splitbrain"
-            )
     application["setup"], application["jobs"] = REGISTRY.setup is not None, sorted(REGISTRY.jobs)
     if (key := setup_cache.end_import()) is not None:
         application["setup_key"] = key
@@ -201,7 +195,7 @@ def _greet(hello: Hello) -> Greeting:
 
 
 def _additions(has_redis: bool) -> Application:
-    """Returns the members that need the feature of their name."""
+    """Returns the members that only some applications have."""
     additions = Application()
     if REGISTRY.fixtures is not None:
         additions["fixtures"] = True

@@ -120,7 +120,7 @@ def _stable(environment: Mapping[str, str]) -> dict[str, str]:
 
 def end_import() -> str | None:
     """Returns the key of the set-up, if it may be cached."""
-    _BEGINNING.has_key = RECORDER.is_on and "setup_cache" in wire.FEATURES
+    _BEGINNING.has_key = RECORDER.is_on
     RECORDER.stop()
     if not _BEGINNING.has_key:
         return None

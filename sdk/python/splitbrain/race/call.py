@@ -21,7 +21,7 @@ from ..app.scheduler import SCHEDULER, deadline_after
 from ..isolation import Sandbox
 from . import databases, executions, freezing, functions, objects, resources, scenario, sqlite
 from .checking import Check
-from .host import has_details, reject
+from .host import reject
 from .state import TEST
 
 ACTORS_MAX = 12
@@ -69,8 +69,7 @@ class Race:
         loaded = objects.Loaded(named, check)
         _watch_effects(effects)
         TEST.host.listener.save_settings()
-        if has_details():
-            settings.elapsed_nanoseconds = Sandbox.current.uptime
+        settings.elapsed_nanoseconds = Sandbox.current.uptime
         TEST.is_frozen = True
         sqlite.watch_open_connections(gc.get_objects())
         snapshot = resources.Snapshot(gc.get_objects())

@@ -16,7 +16,6 @@ import zlib
 from collections.abc import Iterable
 from typing import Any
 
-from .. import wire
 from ..app import values
 from . import texts
 
@@ -26,9 +25,7 @@ _COOKIES_MAX = 16
 
 
 def fields_of(responses: Iterable[object]) -> dict[str, str]:
-    """Returns a field for each cookie, with its last value, if splitbrain has the feature."""
-    if "race_cookies" not in wire.FEATURES:
-        return {}
+    """Returns a field for each cookie, with its last value."""
     latest = dict(pair for response in responses for pair in _set_by(response))
     # An empty value deletes a cookie.
     cookies = sorted(f"{name}={_content(value)}" for name, value in latest.items() if value)

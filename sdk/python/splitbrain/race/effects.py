@@ -99,9 +99,7 @@ def report_call(
     is_read = _READ.search(name) is not None
     if kind == "effect" or (kind == "other" and not is_read):
         _report_arguments("mock", name, args, kwargs)
-    elif host.has_details() and (
-        not is_read or _DOUBTFUL_READ.search(name) or _is_result_discarded()
-    ):
+    elif not is_read or _DOUBTFUL_READ.search(name) or _is_result_discarded():
         host.emit("mock", name, {"race.counted": host.caller_place() or "an unknown line"})
 
 

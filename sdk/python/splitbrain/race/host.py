@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Mapping
 from typing import NoReturn
 
-from .. import debugger, guards, runtime, sources, wire
+from .. import debugger, guards, runtime, sources
 from ..app import places
 from ..app.handlers import Execution
 from ..app.instance import Instance
@@ -130,11 +130,6 @@ def printed() -> str:
     return Sandbox.current.effects._printed
 
 
-def has_details() -> bool:
-    """Returns whether splitbrain knows the fields and settings of the feature `race_details`."""
-    return "race_details" in wire.FEATURES
-
-
 def caller_place() -> str | None:
     return places.innermost(places.callers(sys._getframe()))
 
@@ -152,6 +147,5 @@ def access(
     assert TEST.observed is not None, "only actors and tasks have steps"
     place = caller_place()
     request = Access(TEST.observed.task, store, kind, f"{text} [{place}]" if place else text)
-    if has_details():
-        request.key, request.refused = key, is_refused or None
+    request.key, request.refused = key, is_refused or None
     TEST.host.request(request)

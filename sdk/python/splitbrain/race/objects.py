@@ -90,8 +90,7 @@ class Mapper:
         if _is_read_by_test() and is_identifier(instance, attribute):
             return
         key = ",".join(map(str, row.key))
-        if host.has_details():
-            host.emit("stale", row.columns.pop(attribute), {"race.stale": key})
+        host.emit("stale", row.columns.pop(attribute), {"race.stale": key})
 
     def check_change(self, instance: object, *_details: object) -> None:
         if any(one is instance for one in self.stale):

@@ -84,7 +84,6 @@ def write(
         for is_late, queue in QUEUES.items()
         if queue in jobs
     )
-    # An earlier splitbrain lacks these settings.
     more = ""
     if settings.once:
         more += f"\n            once: {_list(f'{ACTORS}.{name}' for name in settings.once)},"

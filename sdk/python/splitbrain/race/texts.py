@@ -13,7 +13,6 @@ import html
 import re
 from typing import Any
 
-from .. import wire
 from ..app import values
 
 #: A word with a digit, or one that is too long for a language.
@@ -31,8 +30,8 @@ _PARTS_MAX = 64
 
 
 def fields_of(response: Any) -> dict[str, str]:
-    """Returns no field if the response has no body to read, or splitbrain lacks the feature."""
-    if "race_texts" not in wire.FEATURES or (body := _body(response)) is None:
+    """Returns no field if the response has no body to read."""
+    if (body := _body(response)) is None:
         return {}
 
     kind = getattr(response, "headers", {}).get("Content-Type", "text/plain").partition(";")[0]

@@ -16,14 +16,12 @@ from typing import Any
 from ...app import files, places
 from ...app.handlers import Execution
 from ...race import scenario
-from ...race.host import has_details, reject
+from ...race.host import reject
 from ...race.state import TEST
 from . import CELERY, broker
 
 #: The number of tasks that get a job of their own name. The others share one.
 _NAMED_MAX = 40
-#: An earlier splitbrain skips no delay, so a longer one is shortened for it. It outlasts a hold.
-_DELAY_MAX = 60
 #: The number of times that a task runs which always schedules itself again.
 _ROUNDS_MAX = 3
 
@@ -92,8 +90,7 @@ class Tasks:
 
         is_late = bool(task.acks_late)
         job = self._jobs.get((name, is_late), self._jobs[None, is_late])
-        delay = delay if has_details() else min(delay, _DELAY_MAX)
-        place = _sending_line() if has_details() else None
+        place = _sending_line()
         # No comparison counts the field `token`.
         TEST.observed.enqueue_from(place, scenario.QUEUES[is_late], job, {"token": number}, delay)
 

@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
-from ... import guards, wire
+from ... import guards
 from ...isolation import Sandbox
 from .. import files
 from ..messages import Boot, RedisAnswer, RedisClose, RedisSend
@@ -65,7 +65,7 @@ def prepare() -> bool:
     """Returns whether the application may use Redis, and if so imports the server for all forks."""
     for import_clients in PROCESS.libraries.client_importers:
         import_clients()
-    return PROCESS.libraries.has_redis_client and "redis" in wire.FEATURES and is_available()
+    return PROCESS.libraries.has_redis_client and is_available()
 
 
 def _store() -> Store:
@@ -82,8 +82,6 @@ class Link:
 
     def __init__(self, address: str, on_data: Callable[[bytes], None]) -> None:
         _store()
-        if PROCESS.is_in_run and "redis" not in wire.FEATURES:
-            guards.refuse(f"the application connects to Redis at {address}: update splitbrain")
         self.is_closed = False
         #: The line that sends the next commands, and the seconds that it waits for their replies.
         self.place: str | None = None
@@ -126,9 +124,8 @@ class Link:
             reads=reads,
             writes=writes,
             timeout=nanoseconds(self.timeout) if self.timeout else None,
+            claims=any(map(protocol.may_claim, commands)),
         )
-        if "race_details" in wire.FEATURES:
-            effect.claims = any(map(protocol.may_claim, commands))
         Sandbox.current.effects.add(effect.to_json())
         self._has_sent, self._prelude = True, []
 

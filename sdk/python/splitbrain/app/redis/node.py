@@ -9,7 +9,6 @@ import pickle
 import time
 from collections.abc import Callable
 
-from ... import wire
 from ...adapters.fakeredis.store import STORE, Change, Item, Key, Session, contents
 from ...isolation import Sandbox
 from .. import files, values
@@ -195,11 +194,12 @@ class Node:
             "race.item": _item_name(key),
             "race.stored": is_stored,
         }
-        flags = {"race.original": is_original}
-        if "race_details" in wire.FEATURES:
-            flags["race.filled"] = is_whole and was_missing
-            flags["race.removed"] = item is None
-            flags["race.unchanged"] = is_unchanged
+        flags = {
+            "race.original": is_original,
+            "race.filled": is_whole and was_missing,
+            "race.removed": item is None,
+            "race.unchanged": is_unchanged,
+        }
         return fields | {name: True for name, is_set in flags.items() if is_set}
 
 
