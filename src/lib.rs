@@ -102,7 +102,9 @@ extern crate self as splitbrain;
 
 pub mod prelude;
 
+#[doc(hidden)]
 pub mod base;
+#[doc(hidden)]
 pub mod engine;
 #[cfg(any(test, all(target_os = "linux", target_arch = "x86_64")))]
 #[cfg_attr(
@@ -114,24 +116,36 @@ mod sql;
 
 mod blueprint;
 mod logs;
+#[doc(hidden)]
 pub mod trackers;
+#[doc(hidden)]
 pub mod vocabulary;
 
+#[doc(hidden)]
 pub mod blocks;
+#[doc(hidden)]
 pub mod checkers;
+#[doc(hidden)]
 pub mod protocols;
 mod system;
+#[doc(hidden)]
 pub mod workload;
 
+#[doc(hidden)]
 pub mod scenario;
 
+#[doc(hidden)]
 pub mod explore;
+#[doc(hidden)]
 pub mod search;
 
 mod causality;
+#[doc(hidden)]
 pub mod report;
+#[doc(hidden)]
 pub mod study;
 
+#[doc(hidden)]
 pub mod course;
 
 mod diagnosis;

@@ -1,7 +1,8 @@
-//! Sweeps a scenario from a `#[test]`.
+//! Sweeps a scenario from a `#[test]`, or runs one of its seeds.
 //!
 //! ```text
 //!   Sweep::file · Sweep::text ──▶ seeds · set · shrink · artifacts ──▶ assert · run
+//!   EditedText ──load──▶ Plan ──▶ Runner ──seed──▶ Run
 //! ```
 //!
 //! A sweep passes under the same conditions as `splitbrain sweep`. A failing test shows each
@@ -22,4 +23,13 @@
 //! Sweep::text(&registry, scenario).seeds(1..=50).assert();
 //! ```
 
-pub use crate::cli::test_sweep::{Failure, Sweep, SweepError};
+pub use crate::{
+    base::text::source::EditedText,
+    cli::test_sweep::{Failure, Sweep, SweepError},
+    engine::observe::trace::Recording,
+    scenario::{
+        load::{LoadError, load},
+        plan::{ExpectationResult, Plan, Runner},
+        run::Run,
+    },
+};

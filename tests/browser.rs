@@ -559,7 +559,7 @@ fn event_search_and_causal_history_follow_the_happens_before_order_of_the_trace(
 fn the_state_panel_matches_the_simulated_node_state_at_each_event() {
     let _alone = lock_browser();
     let shown = open_window_scenario("#f=&tab=state");
-    let mut stepper = Stepper::new(&shown.plan, Seed(1));
+    let mut stepper = Stepper::new(&shown.plan, Seed(1), u64::MAX);
     let nodes = shown.run.catalog.nodes.len() as u16;
     let read = "const fields = {}; for (const row of document.querySelectorAll('#panel .state tr')) { \
         const value = row.cells[1].cloneNode(true); value.querySelectorAll('del').forEach((one) => one.remove()); \
@@ -1115,7 +1115,7 @@ fn a_report_of_200_000_events_shows_the_window_around_the_violation() {
     assert_eq!(shown.selected(), cited);
     // The displayed state matches the simulated state.
     let who = NodeId(shown.run.entries[cited as usize - 1].who.0);
-    let mut stepper = Stepper::new(&shown.plan, Seed(1));
+    let mut stepper = Stepper::new(&shown.plan, Seed(1), u64::MAX);
     stepper.go(stepper.stop_of(EventId(cited as u32)));
     let now = stepper.world().look(who).state;
     let (field, value) = now

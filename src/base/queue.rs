@@ -125,11 +125,6 @@ impl EventQueue {
         self.keys.len() + self.wheel.as_ref().map_or(0, |wheel| wheel.len())
     }
 
-    /// Returns whether the queue is empty.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// Adds an entry.
     #[inline]
     pub fn push(&mut self, at: Time, tag: EventTag) {
@@ -214,12 +209,6 @@ impl EventQueue {
         Some((Time::from_nanos((key >> 64) as u64), EventTag(key as u64)))
     }
 
-    /// Returns the time of the earliest entry.
-    #[inline]
-    pub fn next_at(&self) -> Option<Time> {
-        self.first().map(|key| Time::from_nanos((key >> 64) as u64))
-    }
-
     #[inline]
     fn first(&self) -> Option<u128> {
         match self.backend {
@@ -241,13 +230,6 @@ impl EventQueue {
     pub fn batch(&self) -> impl Iterator<Item = EventTag> {
         let wheel = self.wheel.iter().filter(|_| self.backend == Backend::Wheel);
         wheel.flat_map(|wheel| wheel.due()).map(|&key| EventTag(key as u64))
-    }
-
-    /// Iterates over all entries, including cancelled ones, in arbitrary order.
-    pub fn iter(&self) -> impl Iterator<Item = (Time, EventTag)> {
-        let wheel_keys = self.wheel.iter().flat_map(|wheel| wheel.iter());
-        let keys = self.keys.iter().chain(wheel_keys);
-        keys.map(|&key| (Time::from_nanos((key >> 64) as u64), EventTag(key as u64)))
     }
 
     /// Keeps only the entries that satisfy the predicate.
@@ -371,7 +353,6 @@ mod tests {
                 model.retain(|&(_, slot)| !slot.is_multiple_of(3));
             }
             assert_eq!(queue.len(), model.len());
-            assert_eq!(queue.next_at().map(Time::as_nanos), model.first().map(|entry| entry.0));
         }
         let rest: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
         assert!(rest.iter().map(|(at, tag)| (at.as_nanos(), tag.slot())).eq(model));
@@ -401,7 +382,6 @@ mod tests {
                     model.insert((at, sequence as u32));
                 }
                 prop_assert_eq!(queue.len(), model.len());
-                prop_assert_eq!(queue.next_at().map(Time::as_nanos), model.first().map(|entry| entry.0));
             }
         }
 

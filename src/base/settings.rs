@@ -415,7 +415,7 @@ pub const fn plain(name: &'static str) -> &'static str {
 ///
 /// ```
 /// use serde::Deserialize;
-/// use splitbrain::base::{settings::{Bounds, Described, SettingsSchema}, time::Duration};
+/// use splitbrain::prelude::{Bounds, Described, Duration, SettingsSchema};
 ///
 /// splitbrain::settings! {
 ///     /// Settings of a client.

@@ -22,8 +22,8 @@ mod set;
 pub(crate) use dense_map::DenseMap;
 pub(crate) use hash_index::HashIndex;
 pub(crate) use hash_map::StableHashMap;
-pub use paged_map::{Entries, PagedMap};
-pub use set::{Items, Set};
+pub use paged_map::PagedMap;
+pub use set::Set;
 
 use super::list::List;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
@@ -274,11 +274,11 @@ pub(crate) fn grow_if_small<T>(items: &mut Vec<T>) {
 }
 
 /// The iterator returned by [`Table::iter`].
-pub type Iter<'a, K, V> =
+type Iter<'a, K, V> =
     std::iter::Map<std::slice::Iter<'a, (K, V)>, fn(&'a (K, V)) -> (&'a K, &'a V)>;
 
 /// The iterator returned by [`Table::iter_mut`].
-pub type IterMut<'a, K, V> =
+type IterMut<'a, K, V> =
     std::iter::Map<std::slice::IterMut<'a, (K, V)>, fn(&'a mut (K, V)) -> (&'a K, &'a mut V)>;
 
 fn pair<K, V>((key, value): &(K, V)) -> (&K, &V) {

@@ -51,12 +51,10 @@ mod reorder_buffer;
 
 pub(crate) use captions::{change_caption, list_caption};
 pub use consumer::{Consumer, Delivery};
-pub use durable_state::{DeadLetterOrigin, DurableState, Entry};
+pub use durable_state::DurableState;
 pub(crate) use notation::Notation;
 pub use producer::{Producer, ProducerConfig, PublishAck};
-pub use settings::{
-    Checkpoints, DeadLetters, ProducerIdLifetime, Producers, Retention, Settings, UnreadPolicy,
-};
+pub use settings::{Checkpoints, DeadLetters, Producers, Retention, Settings, UnreadPolicy};
 
 use crate::{
     base::{debug_text::debug_text, ids::Topic},
@@ -528,6 +526,7 @@ impl<E: Clone> Broker<E> {
     }
 
     /// Returns the number of redelivered events since this node booted.
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn redelivered(&self) -> u64 {
         self.redelivered
     }

@@ -131,6 +131,7 @@ pub struct Snapshot<S: Schema> {
     commits: Vec<Commit<S>>,
 }
 
+#[allow(dead_code, reason = "for the integration tests")]
 impl<S: Schema> Snapshot<S> {
     /// Returns the last commit included in the snapshot.
     pub fn version(&self) -> Version {
@@ -252,17 +253,6 @@ impl<S: Schema> Database<S> {
         rows.map(|(id, stored)| (id.key, stored.version, T::typed(&stored.row)))
     }
 
-    /// Returns the rows with keys greater than `key`, in key order.
-    pub fn scan_after<T: Table<Schema = S>>(
-        &self,
-        table: T,
-        key: impl Into<Key>,
-    ) -> impl Iterator<Item = (Key, &T::Row)> {
-        let after = RowId::of(table, key);
-        let rows = self.rows.scan(T::NAME, Bound::Excluded(after.key));
-        rows.map(|(id, stored)| (id.key, T::typed(&stored.row)))
-    }
-
     /// Returns the commits after `position`, in order and without gaps.
     ///
     /// # Errors
@@ -326,6 +316,7 @@ impl<S: Schema> Database<S> {
     ///
     /// # Panics
     /// If the transaction is already waiting for a lock.
+    #[allow(dead_code, reason = "only tests use this, but stored checkpoints hash its state")]
     pub fn lock<T: Table<Schema = S>>(
         &mut self,
         txn: TxnId,
@@ -339,11 +330,13 @@ impl<S: Schema> Database<S> {
     /// Releases a transaction's locks and cancels its pending request. Returns the unblocked
     /// transactions, in order.
     #[must_use = "the host must resume the returned transactions"]
+    #[allow(dead_code, reason = "only tests use this, but stored checkpoints hash its state")]
     pub fn release(&mut self, txn: TxnId) -> Vec<TxnId> {
         self.locks.release(txn)
     }
 
     /// Returns the lock table.
+    #[allow(dead_code, reason = "only tests use this, but stored checkpoints hash its state")]
     pub fn locks(&self) -> &Locks<RowId<S::Name>> {
         &self.locks
     }
@@ -366,6 +359,7 @@ impl<S: Schema> Database<S> {
 
     /// Builds a snapshot record to pass to `ctx.checkpoint`.
     #[must_use = "a record takes effect when it is logged and applied"]
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn checkpoint(&self) -> Record<S> {
         let rows = self.rows.iter().map(|(id, stored)| (id, stored.clone()));
         let table_stats =

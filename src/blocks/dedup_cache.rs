@@ -75,11 +75,6 @@ impl<K: Ord + Clone, V> DedupCache<K, V> {
         self.values.len()
     }
 
-    /// Returns whether the cache is empty.
-    pub fn is_empty(&self) -> bool {
-        self.values.is_empty()
-    }
-
     /// Returns the keys that inserting `key` would evict, the oldest first.
     fn evicted_by<'a>(&'a self, key: &'a K, now: Option<Time>) -> impl Iterator<Item = &'a K> {
         let new = (!self.values.contains_key(key)).then_some(key);

@@ -35,7 +35,7 @@ use frame::{Frame, Kind};
 use serde::Serialize;
 
 pub(crate) use recovery::Survey;
-pub use recovery::{CorruptionError, Entry, RecoveredLog, Segment, read};
+pub use recovery::{Entry, RecoveredLog, Segment, read};
 
 mod frame;
 
@@ -162,13 +162,6 @@ impl Journal {
     /// makes it durable.
     pub fn seal<P: Protocol>(&mut self, ctx: &mut Ctx<'_, P>) {
         self.write(Kind::Seal, &[], ctx);
-    }
-
-    /// Starts a new segment. The handler's later effects wait until both segments and the directory
-    /// are synced.
-    pub fn rotate<P: Protocol>(&mut self, steps: Steps<P::Step>, ctx: &mut Ctx<'_, P>) {
-        self.end_segment(steps, ctx);
-        self.begin_next_segment(steps, ctx);
     }
 
     /// Syncs the active segment, which is the first half of a rotation.

@@ -1,4 +1,4 @@
-//! RPC with timeouts, retries, hedged requests, circuit breakers and a dead-letter queue.
+//! The calling side of RPC, with timeouts, retries, hedged requests and circuit breakers.
 //!
 //! ```text
 //!   caller                                 server
@@ -22,23 +22,16 @@
 //!
 //! Limits: a breaker's window starts at the first failure and does not slide. Hedges do not count
 //! towards attempts, the budget or the breaker. A crash refills the budget and closes all breakers.
-//! A server treats a duplicate as new once its id has left the
-//! [`DedupWindow`](super::dedup_cache::DedupWindow).
 //!
 //! Based on Nygard (2007), *Release It!* (breakers); Brooker (2015), AWS (jitter); and Dean &
 //! Barroso (2013), *The Tail at Scale* (hedging).
 
-mod breaker;
-mod caller;
-mod server;
+pub mod breaker;
+pub mod caller;
 mod settings;
 
-pub use breaker::{Breaker, State};
-pub use caller::{
-    AbandonReason, AbandonedCall, CallOutcome, Caller, CompletedCall, DeadLetterQueue, Steps,
-    Targets,
-};
-pub use server::{CachedResponse, Server};
+pub use breaker::Breaker;
+pub use caller::{AbandonReason, CallOutcome, Caller, CompletedCall, Steps};
 pub use settings::{Backoff, BreakerPolicy, Budget, Hedge, Jitter, Retry, Settings};
 
 use crate::{
@@ -137,7 +130,7 @@ impl Timer {
     }
 }
 
-/// The conversions that a protocol needs to embed a caller or a server.
+/// The conversions that a protocol needs to embed a caller.
 pub trait Peer<Q, A>: Protocol<Message: From<Message<Q, A>>, Timer: From<Timer>> {}
 
 impl<Q, A, P> Peer<Q, A> for P where P: Protocol<Message: From<Message<Q, A>>, Timer: From<Timer>> {}

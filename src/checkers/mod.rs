@@ -45,6 +45,7 @@ pub use support::evidence::{
 pub use support::verdicts::check_result;
 
 #[doc(hidden)]
+#[allow(unused_imports, reason = "for the integration tests")]
 pub use rules::log::check_log;
 
 #[doc(hidden)]
@@ -243,6 +244,7 @@ pub struct EndOfRun<'a> {
 
 /// The result of checking one property.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CheckResult {
     /// The property name, `checker` or `checker.clause`, as used in scenarios and reports.
     pub property: &'static str,
@@ -259,6 +261,11 @@ pub struct CheckResult {
 const FAILURE_KIND: &str = "; failure kind: ";
 
 impl CheckResult {
+    /// Creates a result with any verdict. [`check_result`] derives the usual ones.
+    pub fn new(property: &'static str, verdict: Verdict, exercised: u64, note: String) -> Self {
+        Self { property, verdict, exercised, note }
+    }
+
     /// Records which of the property's kinds of violation occurred, at the end of the note.
     ///
     /// The kind decides the fingerprint, so it must not vary between seeds or be renamed later.

@@ -23,6 +23,7 @@ pub(crate) mod test_sweep;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod tracer;
 
+#[doc(hidden)]
 pub mod exit;
 
 use crate::{
@@ -175,6 +176,7 @@ pub fn main_with(registry: &Registry) -> ExitCode {
 
 /// Like [`main_with`], but takes explicit arguments, starting with the program name. Intended for
 /// tests.
+#[doc(hidden)]
 pub fn call(registry: &Registry, arguments: impl IntoIterator<Item = OsString>) -> exit::Code {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     let program = support::shell::program_name(arguments.first());

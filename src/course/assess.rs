@@ -21,7 +21,7 @@ use super::{
 use crate::base::text::source::SyntaxTree;
 
 /// The number of reference seeds.
-pub(crate) const REFERENCE_SEED_COUNT: u64 = 200;
+pub const REFERENCE_SEED_COUNT: u64 = 200;
 
 /// The fixed seeds that follow the visible ones. They equal the default salted seeds of `grade`, so
 /// that grades from releases with the default salt stay valid.

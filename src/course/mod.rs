@@ -4,7 +4,7 @@
 //!   book/course/01_…/{exercise.ron, task.md, scenario.ron}
 //!        └ Course ──▶ Exercise ──▶ parts
 //!   submission ──fence──▶ permitted edits only ──claims──▶ seeds × variations ──▶ PartReport
-//!                                                                        └ grade · audit · page
+//!                                                                        └ grade · audit
 //! ```
 //!
 //! An exercise is data: starter files, the editable paths, the required results, the faults that
@@ -31,7 +31,7 @@ mod metric_subject;
 mod unread_rules;
 pub mod verify;
 
-pub(crate) mod assess;
+pub mod assess;
 
 pub(crate) mod feedback;
 
@@ -44,5 +44,3 @@ pub mod audit;
 pub mod grade;
 
 pub(crate) mod roster;
-
-pub mod page;

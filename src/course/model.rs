@@ -82,6 +82,17 @@ pub enum Level {
     C,
 }
 
+impl Level {
+    /// Returns the level's letter with its meaning.
+    pub fn description(self) -> &'static str {
+        match self {
+            Self::A => "A (change one setting)",
+            Self::B => "B (change several settings)",
+            Self::C => "C (write Rust)",
+        }
+    }
+}
+
 /// An exercise part in which the student edits a scenario.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -175,6 +186,7 @@ pub struct WrongAnswer {
     /// The name of an assertion that this answer fails.
     pub fails: String,
     /// The misconception behind this answer.
+    #[allow(dead_code, reason = "for readers of the exercise's file")]
     pub because: String,
 }
 
@@ -218,6 +230,7 @@ pub enum Claim {
     /// A metric, measured over all seeds, is at most `bound`.
     AtMost {
         /// The study metric to measure.
+        #[allow(dead_code, reason = "resolved from the syntax tree")]
         measure: DeferredValue,
         /// The upper bound in the metric's unit: `"10%"`, `"5ms"`, `"7.5"`.
         bound: String,
@@ -225,6 +238,7 @@ pub enum Claim {
     /// A metric, measured over all seeds, is at least `bound`.
     AtLeast {
         /// The study metric to measure.
+        #[allow(dead_code, reason = "resolved from the syntax tree")]
         measure: DeferredValue,
         /// The lower bound in the metric's unit.
         bound: String,
@@ -267,6 +281,7 @@ pub enum AnswerRule {
         /// The scenario.
         scenario: String,
         /// The study metric to measure.
+        #[allow(dead_code, reason = "resolved from the syntax tree")]
         measure: DeferredValue,
         /// The tolerance, relative to the measured value.
         within: Probability,

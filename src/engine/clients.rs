@@ -242,6 +242,7 @@ pub struct OperationRng<'a> {
 
 impl<'a> OperationRng<'a> {
     /// Creates the random source for a client's `nth` operation (from 0).
+    #[doc(hidden)]
     pub fn new(draws: &'a Draws, client: ClientId, nth: u64) -> Self {
         Self { draws, client, client_key: u64::from(client.0), nth }
     }

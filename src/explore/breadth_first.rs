@@ -43,6 +43,7 @@ pub enum OnViolation {
     #[default]
     Stop,
     /// Continue, and keep the first violation of each property.
+    #[allow(dead_code, reason = "for the integration tests")]
     Collect,
 }
 
@@ -163,11 +164,6 @@ impl SearchReport {
     /// Whether every reachable state was expanded.
     pub fn is_exhausted(&self) -> bool {
         self.end == SearchEnd::Exhausted
-    }
-
-    /// States generated per hundred distinct ones.
-    pub fn generated_percent(&self) -> u64 {
-        self.generated * 100 / u64::from(self.distinct.max(1))
     }
 }
 
@@ -500,7 +496,6 @@ mod tests {
         assert_eq!(report.levels, [1, 2, 3, 4, 3, 2, 1]);
         // One initial state, twelve steps per counter and a self-loop in every state.
         assert_eq!(report.generated, 1 + 12 + 12 + 16);
-        assert_eq!(report.generated_percent(), 4100 / 16);
         // Each level begins with the larger x, so (x, y) is first reached from (x, y − 1).
         let taken: Vec<_> = report.taken.iter().map(|kind| (kind.generated, kind.new)).collect();
         assert_eq!(taken, [(12, 3), (12, 12), (16, 0), (0, 0)]);

@@ -131,11 +131,6 @@ impl Frontier {
         }
     }
 
-    /// Whether the search needs the model [`WorldModel::reduced`].
-    pub fn is_reduced(&self) -> bool {
-        self.mode.is_reduced
-    }
-
     pub(crate) fn mode(&self) -> ModelMode {
         self.mode
     }

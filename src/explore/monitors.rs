@@ -244,11 +244,6 @@ impl Monitors {
         const CHECKER_BYTES: usize = 768;
         (self.all.len() * self.all[0].checkers.len() * CHECKER_BYTES) as u64
     }
-
-    /// Returns the number of distinct combinations of checker states.
-    pub(super) fn len(&self) -> usize {
-        self.all.len()
-    }
 }
 
 /// Clones a checker with its state.

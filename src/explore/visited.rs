@@ -68,11 +68,6 @@ impl VisitedSet {
         self.used
     }
 
-    /// Whether the set is empty.
-    pub fn is_empty(&self) -> bool {
-        self.used == 0
-    }
-
     /// Adds a key, first reached from `parent` by its successor `ordinal`; no parent for an
     /// initial state.
     #[inline]
@@ -97,11 +92,6 @@ impl VisitedSet {
             self.grow();
         }
         InsertOutcome::New(StateId(id))
-    }
-
-    /// Returns the id of the state with this key, if it has been visited.
-    pub fn get(&self, key: u128) -> Option<StateId> {
-        self.find(key).ok()
     }
 
     /// Whether the set has this key.
@@ -252,7 +242,7 @@ mod tests {
             prop_assert_eq!(seen.len() as usize, model.len());
             for (&key, &id) in &model {
                 prop_assert_eq!(seen.key(StateId(id)), key);
-                prop_assert_eq!(seen.get(key), Some(StateId(id)));
+                prop_assert_eq!(seen.find(key).ok(), Some(StateId(id)));
                 prop_assert_eq!(seen.ancestry(StateId(id)).len(), id as usize + 1);
             }
             prop_assert!(!seen.contains(u128::MAX - 7) || model.contains_key(&(u128::MAX - 7)));

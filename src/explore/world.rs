@@ -358,6 +358,7 @@ impl WorldModel {
 
     /// Creates a model that has the same violations in fewer states. Its paths have other lengths,
     /// so the first that a search finds need not be the shortest. Pass it to [`Self::complete`].
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn reduced(plan: &Plan, options: WorldOptions) -> Self {
         Self::build(plan, options, ModelMode::REDUCED)
     }
@@ -551,11 +552,6 @@ impl WorldModel {
     /// Returns the handlers, crash points and named steps covered so far.
     pub fn coverage(&self) -> Coverage {
         self.exploration_coverage().coverage
-    }
-
-    /// Returns the number of distinct combinations of checker states.
-    pub fn memories(&self) -> usize {
-        self.cache.borrow().monitors.len()
     }
 
     /// Estimates the size of the model's caches, in bytes.

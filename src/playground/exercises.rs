@@ -23,7 +23,6 @@ use crate::{
         feedback::FeedbackLine,
         load::{Course, Exercise, built_in},
         model::{AnswerRule, Part, Question},
-        page::level_description,
         trial::RunEnvironment,
         verify::{RejectionReason, VerifyError, editable_paths},
     },
@@ -92,7 +91,7 @@ pub(super) fn open(id: &str) -> Result<Value, String> {
     Ok(json!({
         "id": exercise.id,
         "number": exercise.number,
-        "level": level_description(file.level),
+        "level": file.level.description(),
         "minutes": file.minutes,
         "files": exercise.files,
         "scenarios": scenarios.map(|(name, _)| name).collect::<Vec<_>>(),

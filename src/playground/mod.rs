@@ -59,7 +59,7 @@ const TIME_LIMIT_MESSAGE: &str =
 /// with the work done and its upper bound.
 ///
 /// ```
-/// use splitbrain::{playground::respond, scenario::registry::Registry};
+/// use splitbrain::{playground::respond, prelude::Registry};
 ///
 /// let request = r#"{"type": "open", "name": "two_phase_commit/happy_path"}"#;
 /// assert!(respond(&Registry::built_in(), request, |_, _| {}).contains("TwoPhaseCommit"));

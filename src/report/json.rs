@@ -33,12 +33,6 @@ pub fn run_object(run: &Run, scenario: &str, verdict: &str, expected: &str) -> V
     serde_json::to_value(line).expect("the run object serializes to JSON")
 }
 
-/// Serializes the `run` object as one line, with the fields in their documented order.
-pub fn run_line(run: &Run, scenario: &str, verdict: &str, expected: &str) -> String {
-    let line = run_json(run, scenario, verdict, expected);
-    serde_json::to_string(&line).expect("the run object serializes to JSON")
-}
-
 /// Returns the `run` object with the fields `gaps` and `left_out`, and the story of each witness.
 pub(crate) fn accounted_run<'a>(
     run: &'a Run,
@@ -371,7 +365,8 @@ mod tests {
     #[test]
     fn the_line_parses_to_the_object() {
         for run in [TestScenario::busy().run(7), run_with_unsafe_strings(), unrecorded_run()] {
-            let line = run_line(&run, "name", "holds", "");
+            let line =
+                serde_json::to_string(&run_json(&run, "name", "holds", "")).expect("it is JSON");
             let object = run_object(&run, "name", "holds", "");
             assert!(line.starts_with(r#"{"schema":"splitbrain.event/1","type":"run","scenario":"#));
             assert!(!line.contains('\n'));

@@ -111,13 +111,8 @@ pub(crate) struct CaseDetails {
 
 const STYLE: &[&str] = &["page.css", "parts.css", "opening.css", "waterfall.css", "sweep.css"];
 
-/// Renders sweep results as an HTML document.
-pub fn sweep_page(title: &str, command: &str, cases: &[SweepCase]) -> String {
-    sweep_page_with_details(title, command, cases, &[])
-}
-
-/// Like [`sweep_page`], with the stories and the coverage of each case.
-pub(crate) fn sweep_page_with_details(
+/// Renders sweep results as an HTML document, with the stories and the coverage of each case.
+pub(crate) fn sweep_page(
     title: &str,
     command: &str,
     cases: &[SweepCase],
@@ -361,7 +356,7 @@ mod tests {
             rules: vec![("window".to_owned(), "crash".to_owned(), 0)],
             ..SweepCase::default()
         };
-        let page = sweep_page("A sweep", "splitbrain sweep x", &[case]);
+        let page = sweep_page("A sweep", "splitbrain sweep x", &[case], &[]);
         for expected in [
             "<strong>3 of 40 seeds</strong>",
             "✗ violated in 3",
@@ -382,7 +377,7 @@ mod tests {
         let cases = [SweepCase { failures, ..SweepCase::default() }];
         let stories = vec![Ok("<ol></ol>".to_owned()), Err("seed 3 panicked: <b>".to_owned())];
         let details = [CaseDetails { model: None, stories }];
-        let page = sweep_page_with_details("A sweep", "", &cases, &details);
+        let page = sweep_page("A sweep", "", &cases, &details);
         assert!(page.contains("<ol></ol>") && page.matches("No story").count() == 1, "{page}");
         assert!(page.contains(">No story: seed 3 panicked: &lt;b&gt;.<"), "{page}");
     }
@@ -400,7 +395,7 @@ mod tests {
             case("First", ExpectationStatus::NotMet, Some(false)),
             case("Second", ExpectationStatus::NotMet, None),
         ];
-        let page = sweep_page("A sweep", "", &cases);
+        let page = sweep_page("A sweep", "", &cases, &[]);
         let order = ["First", "Second", "Third", "<h2>Verdicts"].map(|text| page.find(text));
         assert!(order[0].is_some() && order.is_sorted(), "{order:?}");
     }

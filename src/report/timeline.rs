@@ -68,17 +68,8 @@ impl EventFilter {
     }
 }
 
-/// Renders the timeline of a recorded run.
+/// Renders the timeline of a recorded run. The width only selects the lifelines: no line is truncated.
 pub fn timeline(run: &Run, options: &TimelineOptions) -> String {
-    render(run, options, options.width.max(WIDTH_MIN))
-}
-
-/// Like [`timeline`], but the width only selects the lifelines, and no line is truncated.
-pub(crate) fn complete_timeline(run: &Run, options: &TimelineOptions) -> String {
-    render(run, options, usize::MAX)
-}
-
-fn render(run: &Run, options: &TimelineOptions, line_width_max: usize) -> String {
     let formatter = EventFormatter::of(run);
     let entries: Vec<&TraceEntry> = run
         .entries
@@ -93,8 +84,7 @@ fn render(run: &Run, options: &TimelineOptions, line_width_max: usize) -> String
     let width = options.width.max(WIDTH_MIN);
     let lanes = lanes(run, &formatter, width);
     let cited = cited_events(run);
-    Timeline { formatter, lanes, cited, width, line_width_max, time_width: 0, out: String::new() }
-        .draw(&entries)
+    Timeline { formatter, lanes, cited, width, time_width: 0, out: String::new() }.draw(&entries)
 }
 
 const WIDTH_MIN: usize = 40;
@@ -108,7 +98,6 @@ struct Timeline<'a> {
     /// The properties whose witnesses cite each event.
     cited: Table<EventId, Vec<&'static str>>,
     width: usize,
-    line_width_max: usize,
     time_width: usize,
     out: String,
 }
@@ -149,8 +138,7 @@ impl Timeline<'_> {
     }
 
     fn push(&mut self, line: &str) {
-        let line = clip(line.trim_end(), self.line_width_max);
-        _ = writeln!(self.out, "{line}");
+        _ = writeln!(self.out, "{}", line.trim_end());
     }
 
     fn write_header(&mut self) {
@@ -165,16 +153,15 @@ impl Timeline<'_> {
         let cited = self.cited.get(&entry.event);
         let note =
             cited.map_or_else(String::new, |properties| format!("  ◄ {}", properties.join(", ")));
-        let room = self.line_width_max.saturating_sub(display_width(&left) + display_width(&note));
         let mut description = self.formatter.line(entry);
         if self.lanes.is_empty() {
             description = format!("{} {description}", symbol(entry.kind));
         }
-        self.push(&format!("{left}{}{note}", clip(&description, room)));
+        self.push(&format!("{left}{description}{note}"));
         self.write_printed(entry);
     }
 
-    /// Writes the named events and printed lines of an event. They are never clipped.
+    /// Writes the named events and printed lines of an event.
     fn write_printed(&mut self, entry: &TraceEntry) {
         for line in self.formatter.printed(entry.event) {
             let cells: String = self.lanes.iter().map(|lane| lane.idle_cell(entry.at)).collect();
@@ -302,10 +289,6 @@ mod tests {
         *,
     };
 
-    fn widest(text: &str) -> usize {
-        text.lines().map(display_width).max().unwrap_or(0)
-    }
-
     #[test]
     fn a_blocked_run_matches_the_golden_timeline() {
         let run = TestScenario::coordinator_crash().run(42);
@@ -314,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn no_line_exceeds_the_width() {
+    fn a_timeline_has_no_control_characters_and_repeats_at_any_width() {
         for run in [
             TestScenario::busy().run(7),
             run_with_unsafe_strings(),
@@ -323,7 +306,6 @@ mod tests {
         ] {
             for width in [40, 72, 100] {
                 let output = timeline(&run, &TimelineOptions { width, ..Default::default() });
-                assert!(widest(&output) <= width, "{output}");
                 assert!(output.chars().all(|symbol| symbol == '\n' || !symbol.is_control()));
                 assert_eq!(
                     output,

@@ -82,11 +82,6 @@ impl<'a> CustomHistory<'a> {
         self.catalog.value(value).map(|_| describe_value(self.catalog, value))
     }
 
-    /// Formats a custom value for display.
-    pub fn words(&self, value: &DynamicValue) -> String {
-        value.words(&|node| self.catalog.name(node))
-    }
-
     /// Returns all custom requests in scenario syntax, keyed by operation number.
     pub fn written(&self) -> Table<u32, String> {
         let written = |(op, payload): (&OpId, &CustomValue)| {

@@ -72,6 +72,7 @@ pub(crate) type Override = (String, String);
 
 /// The text of an invalid scenario, and all errors in it.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct LoadError {
     /// The text after edits. The spans of the errors refer to it.
     pub text: String,

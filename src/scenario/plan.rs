@@ -45,6 +45,7 @@ use std::{
 };
 
 /// A scenario that can be run.
+#[non_exhaustive]
 pub struct Plan {
     /// The scenario's file stem.
     pub name: String,
@@ -55,16 +56,21 @@ pub struct Plan {
     /// The source text, after edits.
     pub text: String,
     /// The protocol with its settings.
+    #[doc(hidden)]
     pub configured: Box<dyn ConfiguredProtocol>,
     /// The names of the protocol's nodes, message, record and timer types, and steps.
     pub catalog: Arc<Catalog>,
     /// The resolved engine configuration.
+    #[doc(hidden)]
     pub setup: Arc<RunSetup>,
     /// The checks to run.
+    #[doc(hidden)]
     pub checks: Vec<ConfiguredCheck>,
     /// The expected result of the checks.
+    #[doc(hidden)]
     pub expect: Expect,
     /// The number of seeds in a sweep that must show the expected result.
+    #[doc(hidden)]
     pub sweep: Sweep,
     /// Warnings about settings that have no effect.
     pub warnings: Vec<Diagnostic>,
@@ -106,6 +112,7 @@ impl Plan {
     }
 
     /// Returns the source text of each listed check, such as `NoBlocking(limit: "1s")`.
+    #[doc(hidden)]
     pub fn written_checks(&self) -> Vec<&str> {
         let listed = self.checks.iter().filter(|check| check.is_listed());
         listed.map(|check| check.span().of(&self.text)).collect()
@@ -118,6 +125,7 @@ impl Plan {
 
     /// Creates a runner with a different engine configuration, such as one that skips a protocol
     /// step.
+    #[doc(hidden)]
     pub fn runner_of(&self, setup: Arc<RunSetup>) -> Runner<'_> {
         progress::name_scenario(&self.name);
         let mut checkers = self.checkers();
@@ -149,6 +157,7 @@ impl Plan {
     }
 
     /// Creates fresh checkers, in scenario order.
+    #[doc(hidden)]
     pub fn checkers(&self) -> Vec<Box<dyn Checker>> {
         self.checks.iter().map(|check| self.checker(check)).collect()
     }
@@ -266,6 +275,7 @@ pub(super) fn count_fault_free_messages(
 
 /// Whether an expectation is met.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ExpectationResult {
     /// The expectation is met.
     Yes,
@@ -405,6 +415,7 @@ impl Runner<'_> {
     }
 
     /// Checks a run that was interrupted, as if it had reached the event limit.
+    #[doc(hidden)]
     pub fn stopped(&mut self, seed: Seed) -> Run {
         let at = self.simulation.entries().last().map_or(Time::ZERO, |entry| entry.at);
         let outcome = StopReason::LimitReached;
@@ -451,6 +462,7 @@ impl Runner<'_> {
 
     /// Returns the partial run after a handler panicked: everything recorded so far, without
     /// verdicts.
+    #[doc(hidden)]
     pub fn so_far(&mut self, seed: Seed) -> Run {
         self.simulation.clear_wreckage();
         let at = self.simulation.entries().last().map_or(Time::ZERO, |entry| entry.at);
@@ -508,12 +520,14 @@ impl Runner<'_> {
     }
 
     /// Runs a seed without recording, and returns the trace hash and the check results.
+    #[doc(hidden)]
     pub fn judge(&mut self, seed: Seed) -> (u128, Vec<CheckResult>) {
         let CheckedRun { hash, judgements: results, .. } = self.judged(seed);
         (hash, results)
     }
 
     /// Like [`Self::judge`], but also returns how the run ended.
+    #[doc(hidden)]
     pub fn judged(&mut self, seed: Seed) -> CheckedRun {
         let (end, _, results) = self.execute(seed, Recording::HashOnly);
         CheckedRun { end, hash: self.simulation.trace().hash(), judgements: results }
@@ -533,6 +547,7 @@ impl Runner<'_> {
     }
 
     /// Like [`Self::judged`], but passes every checker event to `listener` after the checkers.
+    #[doc(hidden)]
     pub fn judged_before(&mut self, seed: Seed, listener: &mut dyn SignalSink) -> CheckedRun {
         // A run on a real server may be repeated, and the listener must get only the final one.
         if self.plan.catalog.server().is_some() {
@@ -641,6 +656,7 @@ impl Runner<'_> {
     }
 
     /// Returns the simulation, for inspection after a run.
+    #[doc(hidden)]
     pub fn simulation(&self) -> &dyn Simulation {
         self.simulation.as_ref()
     }
@@ -658,6 +674,7 @@ impl Runner<'_> {
     }
 
     /// Returns the injection counts of each fault rule.
+    #[doc(hidden)]
     pub fn rules(&self) -> Vec<RuleReport> {
         let rules = self.setup.rules.iter().zip(self.simulation.rules());
         rules

@@ -115,6 +115,7 @@ impl Registry {
     }
 
     /// All protocols except `Process` and `Engine`, which run only with a program from the command line.
+    #[doc(hidden)]
     pub fn protocols(&self) -> impl Iterator<Item = &dyn ProtocolFactory> {
         self.protocols.iter().map(AsRef::as_ref)
     }

@@ -33,6 +33,7 @@ use std::sync::{Arc, LazyLock};
 
 /// One finished run.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Run {
     /// The scenario's title.
     pub title: String,
@@ -53,16 +54,20 @@ pub struct Run {
     /// The verdict on every listed property, in the order of the scenario.
     pub judgements: Vec<CheckResult>,
     /// Cost counters, such as messages and forced log writes.
+    #[doc(hidden)]
     pub counters: Counters,
     /// The history of client operations.
     pub history: Vec<HistoryEntry>,
     /// The trace events; empty unless the run was recorded.
+    #[doc(hidden)]
     pub entries: Vec<TraceEntry>,
     /// The log of random decisions; empty unless the run was recorded.
+    #[doc(hidden)]
     pub decisions: Vec<RandomDecision>,
     /// All checker events of the run; empty unless the run was recorded.
     pub signals: Vec<Signal>,
     /// The injection counts of each fault rule.
+    #[doc(hidden)]
     pub rules: Vec<RuleReport>,
     /// The nodes that were still waiting at the end, each with its reason.
     pub waiting: Vec<(NodeId, String)>,

@@ -131,15 +131,8 @@ impl SweepLine {
         }
     }
 
-    /// Parses a line.
-    ///
-    /// # Errors
-    /// Fails on invalid JSON or an unknown schema.
-    pub fn read(text: &str) -> Result<Self, String> {
-        Self::read_with_extras(text).map(|(line, _)| line)
-    }
-
-    pub(super) fn read_with_extras(text: &str) -> Result<(Self, Extras), String> {
+    /// Parses a line. Fails on invalid JSON or an unknown schema.
+    pub(super) fn read(text: &str) -> Result<(Self, Extras), String> {
         let mut value: serde_json::Value =
             serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
         let object = value.as_object_mut().ok_or("not a JSON object")?;
@@ -279,7 +272,7 @@ mod tests {
         stats.record_failure(panic, Seed(3), 0, "panicked at x");
         let text = block_lines(9, &stats);
         let lines: Vec<SweepLine> =
-            text.lines().map(|line| SweepLine::read(line).expect("the line is valid")).collect();
+            text.lines().map(|line| SweepLine::read(line).expect("the line is valid").0).collect();
         assert!(matches!(&lines[0], SweepLine::Block { block: 9, counts } if counts.seeds == 256));
         let SweepLine::Failure(FailureGroup { fingerprint, failure }) = &lines[1] else {
             panic!("{text}")

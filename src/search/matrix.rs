@@ -250,24 +250,12 @@ impl CellVerdict {
     }
 }
 
-/// Runs the matrix.
+/// Runs the matrix, and first passes the estimated number of runs to `announce`. With
+/// `crashes_recovery`, the recovery of files is crashed too.
 ///
 /// # Errors
 /// Fails if the baseline has no operations or panics, or if a generated scenario does not load.
-pub fn matrix(params: &MatrixParams<'_>) -> Result<Matrix, MatrixError> {
-    matrix_with_estimate(params, &mut |_| {})
-}
-
-/// Like [`matrix()`], but first passes the estimated number of runs to `announce`.
-pub fn matrix_with_estimate(
-    params: &MatrixParams<'_>,
-    announce: &mut dyn FnMut(u64),
-) -> Result<Matrix, MatrixError> {
-    build_matrix(params, false, announce)
-}
-
-/// Like [`matrix_with_estimate`]. With `crashes_recovery`, the recovery of files is crashed too.
-pub(crate) fn build_matrix(
+pub fn matrix(
     params: &MatrixParams<'_>,
     crashes_recovery: bool,
     announce: &mut dyn FnMut(u64),

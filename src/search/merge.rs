@@ -47,9 +47,9 @@ pub struct MergedSweep {
 }
 
 /// The result of merging files.
-pub(crate) struct MergedFiles {
+pub struct MergedFiles {
     /// Each with the coverage that every shard has.
-    pub(crate) sweeps: Vec<(MergedSweep, SweepCoverage)>,
+    pub sweeps: Vec<(MergedSweep, SweepCoverage)>,
     /// The names of the planned sweeps that no shard started.
     pub(crate) unreached: Vec<String>,
     /// Whether the shards ran with `--postgres`.
@@ -113,12 +113,7 @@ impl ShardResults {
 ///
 /// # Errors
 /// Fails if a file is invalid or the shards do not belong together.
-pub fn merge(files: &[(String, String)]) -> Result<Vec<MergedSweep>, String> {
-    merge_files(files).map(|merged| merged.sweeps.into_iter().map(|(sweep, _)| sweep).collect())
-}
-
-/// Like [`merge`], but also returns the planned sweeps that no shard started.
-pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, String> {
+pub fn merge(files: &[(String, String)]) -> Result<MergedFiles, String> {
     let mut parsed = Vec::new();
     for (name, text) in files {
         parsed
@@ -172,19 +167,18 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
     for (number, line) in text.lines().enumerate() {
         let at_line = |error: String| format!("{}: {error}", number + 1);
         let is_torn = number + 1 == last && !text.ends_with('\n') && line.starts_with('{');
-        let (line, Extras { followed_by, postgres, coverage }) =
-            match SweepLine::read_with_extras(line) {
-                Ok(read) => read,
-                Err(_) if is_torn => {
-                    // The last line is torn, so the preceding block may lack a failure line.
-                    parts
-                        .last_mut()
-                        .filter(|part| part.stop_reason.is_none())
-                        .map(|part| part.blocks.pop());
-                    break;
-                }
-                Err(error) => return Err(at_line(error)),
-            };
+        let (line, Extras { followed_by, postgres, coverage }) = match SweepLine::read(line) {
+            Ok(read) => read,
+            Err(_) if is_torn => {
+                // The last line is torn, so the preceding block may lack a failure line.
+                parts
+                    .last_mut()
+                    .filter(|part| part.stop_reason.is_none())
+                    .map(|part| part.blocks.pop());
+                break;
+            }
+            Err(error) => return Err(at_line(error)),
+        };
         let open = parts.last_mut().filter(|part| part.stop_reason.is_none());
         match (line, open) {
             (SweepLine::Header(header), None) => {

@@ -157,14 +157,6 @@ impl RecordedRun {
     }
 
     /// Parses and validates a recording.
-    ///
-    /// # Errors
-    /// Fails on invalid JSON, an unknown schema or inconsistent contents.
-    pub fn read(text: &str) -> Result<RecordedRun, String> {
-        Self::decode(text).map_err(|error| error.to_string())
-    }
-
-    /// Like [`Self::read`], with the kind of the error.
     pub(crate) fn decode(text: &str) -> Result<RecordedRun, ReadError> {
         let invalid = |message: String| match text.contains(SCHEMA_PREFIX) {
             true => ReadError::Damaged(message),

@@ -66,11 +66,6 @@ impl Seeds {
         }
     }
 
-    /// Returns the number of batches into which the seeds are divided.
-    pub fn blocks(&self) -> u64 {
-        SeedBlocks { seeds: self, size: SEEDS_PER_BLOCK }.count()
-    }
-
     /// Returns the seeds in the batch with this index.
     pub fn block(&self, block: u64) -> impl Iterator<Item = Seed> + '_ {
         SeedBlocks { seeds: self, size: SEEDS_PER_BLOCK }.get(block)
@@ -222,7 +217,6 @@ mod tests {
     #[test]
     fn a_range_is_split_into_blocks_of_consecutive_seeds() {
         let seeds = Seeds::range(7, 600).expect("the range is valid");
-        assert_eq!(seeds.blocks(), 3);
         assert_eq!(numbers(&seeds, 0), (7..263).collect::<Vec<_>>());
         assert_eq!(numbers(&seeds, 2), (519..607).collect::<Vec<_>>());
         assert_eq!(seeds.to_string(), "7 to 606");

@@ -151,6 +151,7 @@ pub(crate) fn shrink_with(
 ///
 /// # Errors
 /// Fails if the draft does not load or does not have the fingerprint `target`.
+#[allow(dead_code, reason = "for the integration tests")]
 pub fn shrink_draft(
     context: ShrinkContext<'_>,
     frozen: Draft,
@@ -293,16 +294,6 @@ impl CapturedRun {
     pub fn fails_with(&self, target: &Fingerprint) -> bool {
         self.fingerprints().contains(target)
     }
-}
-
-/// Runs a scripted plan without recording, for at most `events_max` events. Returns its
-/// fingerprints and its event count.
-pub(super) fn run_for_fingerprints(
-    plan: &Plan,
-    catch: &PanicCatcher,
-    events_max: u64,
-) -> (Vec<Fingerprint>, u64) {
-    judge(plan, plan.runner(), SEED, catch, events_max)
 }
 
 /// Runs a seed without recording, and returns its fingerprints.

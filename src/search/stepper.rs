@@ -31,12 +31,8 @@ pub struct Stepper {
 
 impl Stepper {
     /// Runs a seed once to index the positions between its steps, and moves to the first one.
-    pub fn new(plan: &Plan, seed: Seed) -> Self {
-        Self::with_event_limit(plan, seed, u64::MAX)
-    }
-
-    /// Like [`Stepper::new`], but ends after `events_max` events, for example before a panic.
-    pub(crate) fn with_event_limit(plan: &Plan, seed: Seed, events_max: u64) -> Self {
+    /// The run ends after `events_max` events, for example before a panic.
+    pub fn new(plan: &Plan, seed: Seed, events_max: u64) -> Self {
         let mut world = plan.configured.simulation(plan.setup.clone());
         world.reset(seed, Recording::HashOnly);
         let mut stops = vec![world.trace().latest()];

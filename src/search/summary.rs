@@ -29,7 +29,7 @@ use super::{
     confidence::{Interval, percent, wilson},
     quarantine::KnownFailure,
     sweep::{SweepResult, SweepStopReason},
-    sweep_account::{self, Bound},
+    sweep_account::Bound,
     sweep_stats::{FailureSummary, PropertyStats},
     verdict::verdict,
 };
@@ -74,12 +74,6 @@ pub(crate) fn program_flags() -> String {
     PROGRAM_FLAGS.with_borrow(Clone::clone)
 }
 
-/// Formats the summary of a sweep for a terminal.
-pub fn render_text(header: &SweepHeader, result: &SweepResult) -> String {
-    let account = sweep_account::of_statistics(header, &result.tally);
-    render_accounted(header, result, &account, &Detail::Verbose(None), false)
-}
-
 /// The story of one failing seed, with which a sweep's screen begins.
 pub(crate) struct ToldStory {
     pub(crate) seed: u64,
@@ -96,7 +90,7 @@ pub(crate) enum Detail<'a> {
 }
 
 /// Like [`render_text`], with the gaps and omissions that the scenario itself reveals.
-pub(crate) fn render_accounted(
+pub(crate) fn render_text(
     header: &SweepHeader,
     result: &SweepResult,
     account: &Account,

@@ -326,7 +326,7 @@ pub(crate) fn sweep_with_coverage(
 
 /// What the runs of a sweep have reached, for which the released [`SweepResult`] has no field.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SweepCoverage {
+pub struct SweepCoverage {
     pub(crate) model: Option<ModelCoverage>,
     /// The omitted steps that a seed has reached. `None` if the scenario omits none, or a shard of an
     /// earlier release does not list them.

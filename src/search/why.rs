@@ -22,19 +22,22 @@ mod candidates;
 mod causes;
 mod change;
 mod confirm;
+mod descriptions;
 mod exception_faults;
 mod experimenter;
 mod other_targets;
 mod rates;
 mod relevance;
 mod repairs;
-mod script;
 mod slowdown;
 mod variations;
 mod workloads;
 
 use self::{candidates::Candidates, change::Caveat, confirm::Confirmer};
-use crate::base::{order::Order as _, symbol::Symbol};
+use crate::{
+    base::{order::Order as _, symbol::Symbol},
+    search::fingerprint::Fingerprint,
+};
 
 pub(crate) use self::{
     change::Change,
@@ -45,7 +48,6 @@ pub(crate) use self::{
     experimenter::{CommandResult, Evidence, Experimenter, FailingRun, Observation, Scope, Seeds},
     rates::{FAILURES_MIN, RateEffect, Rates},
 };
-pub use script::{Counterfactual, CounterfactualKind, CounterfactualOutcome, counterfactuals};
 
 pub(crate) use crate::scenario::load::Override;
 
@@ -71,6 +73,30 @@ fn fault_path(index: usize, id: &str) -> String {
 pub(crate) struct Involved {
     pub(crate) handlers: Vec<Symbol>,
     pub(crate) roles: Vec<&'static str>,
+}
+
+/// The kind of change that a counterfactual makes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CounterfactualKind {
+    /// A fault, loss, delay or choice is removed.
+    Without,
+    /// A fault or delay is shortened.
+    Shorter,
+    /// An ablated step is restored.
+    Restored,
+    /// A protocol setting is changed.
+    Setting,
+}
+
+/// The effect of a change on the failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CounterfactualOutcome {
+    /// The failure is gone, and there is no other.
+    Holds,
+    /// The run fails with the same fingerprint.
+    StillViolated,
+    /// The run fails only with other fingerprints.
+    Otherwise(Vec<Fingerprint>),
 }
 
 /// A change and its effect on the failing seed.

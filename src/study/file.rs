@@ -167,12 +167,6 @@ pub const CELLS_MAX: usize = 1_000;
 /// Maximum number of series in a chart.
 const SERIES_MAX: usize = 8;
 
-/// Returns whether `text` is a study rather than a scenario.
-pub fn is_study(text: &str) -> bool {
-    let tree = SyntaxTree::parse(text);
-    tree.is_ok_and(|tree| tree.root.name(text) == Some("Study"))
-}
-
 /// Returns the span of an option of `named`, or the span of its name if the option is omitted.
 pub fn option_span(text: &str, named: &NamedValue<'_>, field: &str) -> Span {
     named.span_of(text, field)

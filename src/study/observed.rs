@@ -7,7 +7,7 @@
 //! ```
 //!
 //! No trace is recorded. Signals are aggregated during the run, and the rest is read from the
-//! simulation afterwards. [`crate::account`] defines when each interval starts and ends, as it does
+//! simulation afterwards. [`crate::trackers`] defines when each interval starts and ends, as it does
 //! for checkers and charts.
 //!
 //! An event that never takes effect has no lag; measure `Violations` of `publication.no_loss` for
@@ -47,8 +47,6 @@ use crate::{
 
 /// The data of a finished run that metrics can read.
 pub struct RunObservations<'a> {
-    /// The names of nodes, roles, messages, records and steps.
-    pub catalog: &'a Catalog,
     /// The run's message, disk and operation counters.
     pub counters: &'a Counters,
     /// The history of client operations.
@@ -256,7 +254,6 @@ pub fn observed<'a>(
     let completed = pending_effects.items().filter(|(_, wait)| wait.until.is_some());
     effect_lags.extend(completed.map(|(_, wait)| wait.lasted(wait.since)));
     RunObservations {
-        catalog,
         counters,
         history,
         judgements: &checked.judgements,

@@ -26,15 +26,10 @@ use crate::{
 /// Renders the charts of a study as SVG documents, in file order.
 pub fn render_charts(results: &StudyResults<'_>) -> Vec<String> {
     let labels = Labels::of(results.study);
-    results.study.charts.iter().map(|chart| labelled_plot(results, chart, &labels).draw()).collect()
+    results.study.charts.iter().map(|chart| build_plot(results, chart, &labels).draw()).collect()
 }
 
-/// Builds the plot data for one chart.
-pub fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec) -> XyPlot {
-    labelled_plot(results, chart, &Labels::of(results.study))
-}
-
-fn labelled_plot(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> XyPlot {
+fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> XyPlot {
     let measure = &results.study.measures[chart.y];
     let axis = &results.study.axes[chart.x];
     let (numbers, unit) = numeric_values(axis);
@@ -225,7 +220,7 @@ mod tests {
         assert_eq!([&study.axes[2].name, &study.measures[0].name], ["away", "away"]);
         let results = StudyResults { study: &study, cells: &[], measured: &[], first: 1, seeds: 1 };
         let [labelled, plain, categorical] =
-            [0, 1, 2].map(|nth| build_plot(&results, &study.charts[nth]));
+            [0, 1, 2].map(|nth| build_plot(&results, &study.charts[nth], &Labels::of(&study)));
         assert_eq!([labelled.x.label, labelled.y.label], ["downtime (ms)", "requests per order"]);
         assert_eq!([plain.x.label, plain.y.label], ["nodes", "aborted (%)"]);
         assert_eq!(plain.notes[2], "downtime: 2s");

@@ -15,13 +15,35 @@
 
 use super::{
     commit_scope::{CommitScope, CommitScopes},
-    copies::CommittedChange,
     copy_keys::CopyKeys,
 };
 use crate::{
     base::{ids::NodeSet, list::List},
     trackers::prelude::*,
 };
+
+/// A change that a source committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CommittedChange {
+    /// The changed key.
+    pub(crate) key: u32,
+    /// The commit sequence number.
+    pub(crate) number: u64,
+    /// The event that reported the commit at the source.
+    pub(crate) commit: Signal,
+    /// The event at which this change, or a later change of the key, first became visible at a
+    /// replica.
+    pub(crate) shown: Option<Signal>,
+    /// Whether the row was deleted before it became visible at any replica.
+    pub(crate) is_withdrawn: bool,
+}
+
+impl CommittedChange {
+    /// Returns the delay from commit to visibility, or `None` if the change is not yet visible.
+    pub(crate) fn lag(&self) -> Option<Duration> {
+        self.shown.map(|shown| shown.at.saturating_since(self.commit.at))
+    }
+}
 
 /// A committed change and the replica at which it becomes visible last.
 #[derive(Clone, Copy, Debug)]

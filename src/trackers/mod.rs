@@ -27,7 +27,6 @@ mod prelude;
 pub mod prepared;
 
 // Delays between an action and its effect.
-pub mod copies;
 pub(crate) mod copy_keys;
 pub(crate) mod copy_lags;
 pub(crate) mod leadership;

@@ -95,12 +95,6 @@ impl RegisterTracker {
         })
     }
 
-    /// Returns whether any node stores `value` under `key`. Crashed nodes count with their last
-    /// values.
-    pub fn is_held(&self, key: u32, value: i64) -> bool {
-        self.anywhere(key).any(|stored| stored == value)
-    }
-
     /// Returns whether a node stores `value` under `key`, excluding nodes that are down for good.
     pub(crate) fn survives(&self, key: u32, value: i64, faults: &FaultStatus) -> bool {
         let mut surviving =

@@ -142,7 +142,7 @@ mod judges {
         generated::{Lcg, Load, corrupt_result, history_with_timeouts, legal_history},
         naive::{Op, history, rules},
     };
-    use splitbrain::checkers::history::{Model, calls::History, is_linearizable, linearizable};
+    use splitbrain::checkers::history::{Model, calls::History, linearizable};
 
     const CALLS: usize = 100_000;
 
@@ -179,18 +179,6 @@ mod judges {
             history(&ops)
         };
         (0..count).map(one).collect()
-    }
-
-    #[divan::bench(args = [103], sample_count = 20)]
-    fn verdicts_on_histories_full_of_timeouts(bencher: Bencher<'_, '_>, count: u64) {
-        let histories = timeout_histories(count);
-        let rules = rules(Model::CasRegister);
-        bencher.counter(ItemsCount::new(count * 90)).bench_local(|| {
-            histories
-                .iter()
-                .filter(|history| is_linearizable(history, &rules) == Some(true))
-                .count()
-        });
     }
 
     #[divan::bench(args = [103], sample_count = 20)]

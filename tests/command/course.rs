@@ -14,6 +14,7 @@
 mod authoring;
 mod grading;
 mod handout;
+mod page;
 #[cfg(unix)]
 mod recipes;
 mod texts;
@@ -22,7 +23,6 @@ use serde_json::Value;
 use splitbrain::course::{
     load::{Course, Exercise, built_in},
     model::Part,
-    page,
     verify::apply_edits,
 };
 use std::{

@@ -169,7 +169,7 @@ fn parsers(registry: &Registry) -> Vec<Parser<'_>> {
     let transactions = |text: &str, nth: usize| {
         let kind =
             if nth.is_multiple_of(2) { ObjectKind::ListAppend } else { ObjectKind::RwRegister };
-        isolation::read(text, kind).is_err()
+        isolation::parse::read(text, kind).is_err()
     };
     vec![
         (

@@ -363,7 +363,7 @@ fn stepping_back_and_forth_gives_the_same_state_as_stepping_forward() {
                 states.push((latest, straight.digest()));
             }
         }
-        let mut stepper = Stepper::new(&plan, Seed(2));
+        let mut stepper = Stepper::new(&plan, Seed(2), u64::MAX);
         assert_eq!(stepper.stops(), states.len(), "{path}");
         let mut place = 0;
         for _ in 0..60 {

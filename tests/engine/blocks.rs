@@ -10,5 +10,6 @@ mod broker;
 mod bus;
 mod rpc;
 mod rpc_host;
+mod rpc_server;
 mod timing;
 mod weather;

@@ -6,10 +6,6 @@
 
 use crate::repository::read_file;
 use splitbrain::{
-    course::{
-        load::{Course, built_in},
-        page,
-    },
     engine::sim::runner::ProtocolFactory,
     scenario::{
         catalogue::{GROUPS, OTHERS, grouped},
@@ -91,11 +87,4 @@ fn the_list_command_prints_protocols_in_catalogue_order() {
             .expect("the output is UTF-8");
         assert_grouped(&printed, |name| format!("\n{name}"));
     }
-}
-
-#[test]
-fn every_catalogue_group_has_an_exercise_and_every_exercise_has_a_group() {
-    let index = page::index(&Course::read(&built_in()).expect("the course is valid"));
-    assert!(GROUPS.iter().all(|group| index.contains(group.title)), "{index}");
-    assert!(!index.contains(OTHERS), "{index}");
 }

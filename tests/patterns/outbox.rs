@@ -27,7 +27,6 @@ use splitbrain::{
     search::{
         fingerprint::Fingerprint,
         shrink::{CapturedRun, ShrinkContext, ShrinkResult, shrink},
-        why::{CounterfactualKind, CounterfactualOutcome, counterfactuals},
     },
 };
 use std::{collections::BTreeSet, ops::ControlFlow};
@@ -225,22 +224,13 @@ fn track_outbox(plan: &Plan) -> OutboxTracker {
 
 #[test]
 #[ignore = "slow"]
-fn a_gap_in_outbox_ids_loses_one_event_and_why_identifies_the_polling_cursor() {
+fn a_gap_in_outbox_ids_loses_one_event_unless_the_cursor_follows_commits() {
     let plan = OUTBOX.scenario("id_gap", &[]);
     let OutboxTracker { committed, effects, .. } = track_outbox(&plan);
     assert_eq!((committed.len(), effects.len()), (2, 1));
     assert!(effects.is_subset(&committed));
-    let (wanted, shrunk) = shrink_failure(&plan);
+    let (_, shrunk) = shrink_failure(&plan);
     assert_eq!(shrunk.draft.faults.len() + shrunk.draft.script.messages.len(), 0);
-    let registry = Registry::built_in();
-    let protocol = registry.protocols().find(|known| known.name() == "Outbox");
-    let alternatives = protocol.expect("the protocol is built in").alternatives();
-    let tools = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 5_000 };
-    let changed = counterfactuals(tools, &shrunk, &wanted, alternatives);
-    let cures = changed.iter().filter(|one| one.kind == CounterfactualKind::Setting);
-    let cures = cures.filter(|one| one.outcome == CounterfactualOutcome::Holds);
-    let cures: Vec<&str> = cures.map(|one| one.what.as_str()).collect();
-    assert!(cures.contains(&"with an outbox that is polled in commit order"), "{cures:?}");
     let late = track_outbox(&OUTBOX.scenario("cursor_by_commit_finds_it", &[]));
     assert_eq!(late.effects, late.committed);
 }

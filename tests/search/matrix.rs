@@ -54,8 +54,12 @@ fn run_matrix(plan: &Plan, operations: usize, returns: RestartModes, pairs: u64)
         Ok(())
     };
     let (seed, registry) = (Seed(1), &registry);
-    matrix(&MatrixParams { registry, plan, seed, operations, returns, pairs, catch: &run_uncaught })
-        .unwrap()
+    matrix(
+        &MatrixParams { registry, plan, seed, operations, returns, pairs, catch: &run_uncaught },
+        false,
+        &mut |_| {},
+    )
+    .unwrap()
 }
 
 /// Builds a two-phase commit scenario with a single transfer that involves both participants.
@@ -275,7 +279,7 @@ fn the_scenario_exported_for_a_panicking_matrix_cell_reproduces_the_panic() {
         pairs: 0,
         catch: &catch,
     };
-    let matrix = matrix(&order).unwrap();
+    let matrix = matrix(&order, false, &mut |_| {}).unwrap();
     let panics = CellVerdict::Violated(vec!["panic".to_owned()]);
     let cell = matrix.all().find(|cell| cell.verdict == panics).unwrap();
     assert_eq!(cell.verdict.grade(&plan.expect), CellGrade::Broken);
@@ -304,7 +308,7 @@ fn a_fault_matrix_without_operations_is_an_error() {
         pairs: 0,
         catch: &run_uncaught,
     };
-    assert!(matrix(&order).is_err());
+    assert!(matrix(&order, false, &mut |_| {}).is_err());
 }
 
 /// Runs the `splitbrain` binary, and returns its exit code, stdout and stderr.

@@ -96,7 +96,7 @@ fn fault_matrix(protocol: &str, checks: &str) -> Matrix {
         pairs: 0,
         catch: &run_uncaught,
     };
-    matrix::matrix(&params).unwrap()
+    matrix::matrix(&params, false, &mut |_| {}).unwrap()
 }
 
 #[test]

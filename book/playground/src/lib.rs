@@ -8,7 +8,7 @@
 //! The module owns every buffer and lends it for the duration of one call, so JavaScript frees
 //! nothing. Five functions do not need `wasm-bindgen` and its command-line tool.
 
-use splitbrain::{playground, scenario::registry::Registry};
+use splitbrain::{playground, prelude::Registry};
 
 #[link(wasm_import_module = "host")]
 unsafe extern "C" {

@@ -15,7 +15,7 @@ pub struct Set<T> {
 }
 
 /// The iterator returned by [`Set::iter`].
-pub type Items<'a, T> = std::iter::Map<std::slice::Iter<'a, (T, ())>, fn(&'a (T, ())) -> &'a T>;
+type Items<'a, T> = std::iter::Map<std::slice::Iter<'a, (T, ())>, fn(&'a (T, ())) -> &'a T>;
 
 impl<T> Set<T> {
     /// Creates an empty set without allocating.

@@ -73,6 +73,7 @@ fn read_empty(read: &mut recovery::ReadFn<'_>) -> Option<Vec<&'static str>> {
 
 /// A `Name(arguments)` value that is resolved by name, such as a protocol, workload or check.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct NamedValue<'t> {
     /// The name before the parentheses.
     pub name: &'t str,

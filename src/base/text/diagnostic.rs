@@ -31,6 +31,7 @@ use super::{
 
 /// An error or warning in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Diagnostic {
     /// Whether this is an error or a warning.
     pub severity: Severity,
@@ -59,6 +60,7 @@ pub enum Severity {
 
 /// A labelled secondary span.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Label {
     /// The span to underline.
     pub span: Span,

@@ -22,7 +22,7 @@ mod scan;
 
 use super::diagnostic::Diagnostic;
 
-pub use self::edit::{EditedText, Insertion, splice};
+pub use self::edit::{EditedText, splice};
 pub(crate) use self::edit::{comma_after, indentation};
 pub use self::path::PathError;
 

@@ -68,11 +68,6 @@ impl<E> Consumer<E> {
         }
     }
 
-    /// Returns the consumer's group.
-    pub fn group(&self) -> GroupId {
-        self.group
-    }
-
     /// Marks the event at `at` as processed. Call it from the embedding protocol's `apply`.
     pub fn mark_processed(&mut self, at: Position) {
         let next_offset = self.next_offsets.entry_or_default(at.partition);
@@ -86,16 +81,19 @@ impl<E> Consumer<E> {
     }
 
     /// Returns the currently assigned partitions.
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn assigned(&self) -> &[Partition] {
         &self.assigned
     }
 
     /// Returns the number of already processed events received since this node booted.
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn repeated(&self) -> u64 {
         self.repeated
     }
 
     /// Returns the number of events lost to retention since this node booted.
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn missed(&self) -> u64 {
         self.missed
     }

@@ -136,15 +136,6 @@ impl<E> Producer<E> {
 }
 
 impl<E: Clone> Producer<E> {
-    /// Returns a copy without volatile state, for the embedding protocol's checkpoint.
-    #[must_use]
-    pub fn at_rest(&self) -> Self {
-        let mut copy = self.clone();
-        copy.session = None;
-        copy.queues.values_mut().for_each(|queue| queue.in_flight = 0);
-        copy
-    }
-
     /// Sends queued events up to the in-flight limit. Call it after enqueuing and on boot.
     pub fn flush<P: Peer<E>>(&mut self, config: ProducerConfig<'_>, ctx: &mut Ctx<'_, P>) {
         let config = self.with_session_id(config, ctx);

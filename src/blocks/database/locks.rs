@@ -119,6 +119,7 @@ impl<R: Copy + Ord> Locks<R> {
     }
 
     /// Returns the waiting transactions, ordered by id.
+    #[cfg(test)]
     pub fn waiting(&self) -> impl Iterator<Item = TxnId> + '_ {
         self.waiting_for.keys().copied()
     }

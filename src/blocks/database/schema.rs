@@ -174,6 +174,7 @@ impl<N: fmt::Debug> fmt::Debug for RowId<N> {
 /// drop(txn); // Aborted: it leaves no trace.
 /// assert_eq!(database.get(Orders, 7_u64), None);
 /// ```
+#[doc(hidden)]
 #[macro_export]
 macro_rules! tables {
     (

@@ -48,7 +48,6 @@ enum Action {
     Insert(u64, i64),
     Add(u64, i64),
     Delete(u64),
-    Expect(u64, Version),
     /// Inserts an outbox row with the next sequence number.
     Publish,
     /// Deletes the first outbox row.
@@ -163,9 +162,14 @@ fn statement(txn: &mut Transaction<'_, Row>, action: Action) -> StatementResult 
             Ok(())
         }
         Action::Insert(key, balance) => txn.insert(Accounts, key, balance),
-        Action::Add(key, amount) => txn.update(Accounts, key, |balance| *balance += amount),
+        Action::Add(key, amount) => {
+            let Some(&balance) = txn.get(Accounts, key) else {
+                return StatementResult::Succeeded(false);
+            };
+            txn.put(Accounts, key, balance + amount);
+            Ok(())
+        }
         Action::Delete(key) => txn.delete(Accounts, key),
-        Action::Expect(key, version) => txn.expect_version(Accounts, key, version),
         Action::ValidateWrites => txn.validate_writes(),
         Action::ValidateReads => txn.validate_reads(),
         other => unreachable!("{other:?} is not a statement"),
@@ -275,8 +279,7 @@ fn constraint_violations_are_rejected_before_logging() {
     let mut node = node();
     assert_eq!(node.run(&[Add(1, 5), Delete(1), Insert(1, 5), Insert(1, 6)]), [NO, NO, YES, NO]);
     node.run(&[Insert(1, 5), Commit]);
-    assert_eq!(node.run(&[Insert(1, 5), Expect(1, Version(1))]), [NO, YES]);
-    assert_eq!(node.run(&[Expect(1, Version(0)), Expect(2, Version(0))]), [NO, YES]);
+    assert_eq!(node.run(&[Insert(1, 5)]), [NO]);
     assert_eq!(node.log.len(), 1);
     let mut database = node.database().clone();
     let refused = database.begin().insert(Accounts, 1_u64, 5).map_err(|why| why.to_string());
@@ -352,7 +355,7 @@ fn sequence_numbers_can_commit_out_of_order() {
     let cursor = node.outbox().last().copied().unwrap_or_default();
     node.run(&[Resume(0), Commit]);
     assert_eq!(node.outbox(), [1, 2]);
-    let after = node.database().scan_after(Outbox, cursor);
+    let after = node.outbox().into_iter().filter(|&number| cursor < number);
     assert_eq!(after.count(), 0, "a scan after row 2 must miss row 1, which committed late");
     assert_eq!(node.versions_after(1), Ok(vec![2]), "the change stream has the late commit");
 }
@@ -524,10 +527,6 @@ impl ReferenceModel {
                 };
                 self.write(txn, account(key), next);
             }
-            Expect(key, version) => {
-                self.read(txn, account(key));
-                return Some(Succeeded(txn.read[&account(key)] == version.0));
-            }
             Publish => {
                 let ever = self.commits.iter().flat_map(|commit| commit.keys());
                 let ever = ever.filter(|id| id.table == Name::Outbox).map(|id| id.key.0);
@@ -597,8 +596,7 @@ fn any_action() -> impl Strategy<Value = Action> {
         2 => (key.clone(), 0..9_i64).prop_map(|(key, amount)| Put(key, amount)),
         2 => (key.clone(), 0..9_i64).prop_map(|(key, amount)| Insert(key, amount)),
         2 => (key.clone(), 0..9_i64).prop_map(|(key, amount)| Add(key, amount)),
-        1 => key.clone().prop_map(Delete),
-        1 => (key, version.clone()).prop_map(|(key, version)| Expect(key, version)),
+        1 => key.prop_map(Delete),
         2 => Just(Publish),
         1 => Just(Prune),
         1 => Just(ValidateWrites),

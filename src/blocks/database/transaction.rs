@@ -1,7 +1,7 @@
 //! Transactions with versioned reads and buffered writes.
 //!
 //! ```text
-//!   begin ──▶ get · scan · put · insert · update · delete ──▶ commit ──▶ one record
+//!   begin ──▶ get · scan · put · insert · delete ───────────▶ commit ──▶ one record
 //!     ▲         │ set_aside                                     ▲
 //!     └─resume──┴─▶ TransactionState, in the host's memory      └ validate_writes · validate_reads
 //! ```
@@ -92,6 +92,7 @@ impl<'a, S: Schema> Transaction<'a, S> {
     }
 
     /// Reads all rows of a table in the order of their keys, with this transaction's own writes.
+    #[allow(dead_code, reason = "only tests use this, but stored checkpoints hash its state")]
     pub fn scan<T>(&mut self, table: T) -> impl Iterator<Item = (Key, &T::Row)>
     where
         T: Table<Schema = S>,
@@ -105,29 +106,6 @@ impl<'a, S: Schema> Transaction<'a, S> {
         let writes = state.writes.range(bounds).map(|(row, any)| (row.key, any.as_ref()));
         let writes = writes.map(|(key, any)| (key, any.map(T::typed)));
         merged(database.scan(table).peekable(), writes.peekable())
-    }
-
-    /// Returns a row's version as of this transaction's first access.
-    pub fn version<T: Table<Schema = S>>(&mut self, table: T, key: impl Into<Key>) -> Version {
-        self.touch(RowId::of(table, key)).version
-    }
-
-    /// Fails unless a row has the expected version, such as one that a client read earlier.
-    pub fn expect_version<T: Table<Schema = S>>(
-        &mut self,
-        table: T,
-        key: impl Into<Key>,
-        expected: Version,
-    ) -> TransactionResult<S> {
-        let row = RowId::of(table, key);
-        let access = self.touch(row);
-        access.was_read = true;
-        let found = access.version;
-        if found == expected {
-            Ok(())
-        } else {
-            Err(TransactionError::Stale { row, expected, found })
-        }
     }
 
     /// Inserts or overwrites a row.
@@ -144,24 +122,6 @@ impl<'a, S: Schema> Transaction<'a, S> {
         if self.exists(row_id) {
             return Err(TransactionError::Exists(row_id));
         }
-        self.write(row_id, Some(T::any(row)));
-        Ok(())
-    }
-
-    /// Updates a row. Fails if it does not exist.
-    pub fn update<T>(
-        &mut self,
-        table: T,
-        key: impl Into<Key>,
-        change: impl FnOnce(&mut T::Row),
-    ) -> TransactionResult<S>
-    where
-        T: Table<Schema = S, Row: Clone>,
-    {
-        let row_id = RowId::of(table, key);
-        let mut row =
-            self.get(table, row_id.key).cloned().ok_or(TransactionError::Missing(row_id))?;
-        change(&mut row);
         self.write(row_id, Some(T::any(row)));
         Ok(())
     }

@@ -231,6 +231,7 @@ impl<Q: Clone> Caller<Q> {
     }
 
     /// Returns a callee's circuit breaker.
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn breaker(&self, node: NodeId) -> Breaker {
         self.breakers.get(&node).copied().unwrap_or_default()
     }
@@ -378,35 +379,5 @@ impl<Q: Clone> Caller<Q> {
 fn cancel_timers<P: Protocol<Timer: From<Timer>>>(id: CallId, ctx: &mut Ctx<'_, P>) {
     for timer in [Timer::Timeout(id), Timer::Retry(id), Timer::Hedge(id)] {
         ctx.cancel_timer(timer);
-    }
-}
-
-/// Abandoned calls that await resolution. The embedding protocol logs them and adds them in
-/// `apply`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeadLetterQueue<Q> {
-    letters: Table<CallId, AbandonedCall<Q>>,
-}
-
-impl<Q> Default for DeadLetterQueue<Q> {
-    fn default() -> Self {
-        Self { letters: Table::new() }
-    }
-}
-
-impl<Q> DeadLetterQueue<Q> {
-    /// Adds a dead letter.
-    pub fn keep(&mut self, letter: AbandonedCall<Q>) {
-        self.letters.insert(letter.id, letter);
-    }
-
-    /// Removes a dead letter that has been resolved or is being retried.
-    pub fn take(&mut self, id: CallId) -> Option<AbandonedCall<Q>> {
-        self.letters.remove(&id)
-    }
-
-    /// Returns the dead letters, ordered by call id.
-    pub fn iter(&self) -> impl Iterator<Item = &AbandonedCall<Q>> {
-        self.letters.values()
     }
 }

@@ -29,8 +29,8 @@ use crate::{
         },
     },
     trackers::{
-        copies::CommittedChange,
         copy_keys::full_copies,
+        copy_lags::CommittedChange,
         copy_lags::{CopyLags, SlowestCopy},
     },
 };

@@ -24,7 +24,7 @@ mod dependency_graph;
 mod from_facts;
 mod levels;
 mod log;
-mod parse;
+pub mod parse;
 mod polygraph;
 mod proof;
 mod read_anomalies;
@@ -40,8 +40,7 @@ pub(crate) use self::parse::read_transactions;
 pub use self::{
     check::check_isolation,
     log::{ObjectKind, TransactionLog},
-    parse::{read, read_with_initial},
-    proof::{Anomaly, Dependency, TransactionSummary, summarize_all},
+    proof::{Anomaly, TransactionSummary, summarize_all},
 };
 pub(crate) use self::{
     check::{LevelResult, check_level},
@@ -70,6 +69,7 @@ crate::settings! {
 
 impl Level {
     /// All levels, from weakest to strongest.
+    #[allow(dead_code, reason = "for the integration tests")]
     pub const ALL: [Self; 6] = [
         Self::ReadUncommitted,
         Self::ReadCommitted,

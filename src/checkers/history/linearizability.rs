@@ -51,20 +51,6 @@ pub(super) enum ObjectVerdict {
     GaveUp(SearchLimit),
 }
 
-/// Returns whether a history is linearizable, or `None` if the search reached a limit. Unlike
-/// [`linearizable`], this builds no proof and stops at the first violation.
-pub fn is_linearizable(history: &History, config: &ModelConfig) -> Option<bool> {
-    let mut all = Some(true);
-    for calls in split_by_object(history, config.model) {
-        match check_object(history, &calls, config).0 {
-            ObjectVerdict::Legal => {}
-            ObjectVerdict::Illegal(_) => return Some(false),
-            ObjectVerdict::GaveUp(_) => all = None,
-        }
-    }
-    all
-}
-
 /// Checks linearizability. The proof may start from a known state in the middle of the history.
 pub fn linearizable(history: &History, config: &ModelConfig) -> super::PropertyResult {
     check_with_proof(history, config, witness::local_proof)

@@ -34,8 +34,8 @@ mod graph;
 pub(in crate::checkers) use linearizability::linearizable_from_the_start;
 
 pub use self::{
-    linearizability::{LINEARIZABLE, is_linearizable, linearizable, models::Model},
-    parse::detect::{HistoryKind, detect_kind, node_log_hint},
+    linearizability::{LINEARIZABLE, linearizable, models::Model},
+    parse::detect::{HistoryKind, node_log_hint},
     sessions::{SESSIONS, sessions},
     staleness::{STALENESS, StalenessBounds, staleness, versions_behind},
 };

@@ -89,11 +89,11 @@ enum Interpretation {
     LineOrder,
 }
 
-/// Applies the text of a rules file to a log with the usual field names. For benchmarks.
+/// Applies the text of a rules file to a log with the usual field names.
 ///
 /// # Errors
 /// Returns the first error in the rules or in the log.
-#[doc(hidden)]
+#[allow(dead_code, reason = "for the integration tests")]
 pub fn check_log(rules: &str, lines: impl BufRead) -> Result<Vec<CheckResult>, String> {
     let rules = parse_file(rules).map_err(|mut errors| errors.swap_remove(0).message)?;
     let mut log = Log::new(rules, &ReadOptions::default());

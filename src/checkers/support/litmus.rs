@@ -16,7 +16,7 @@ use crate::{
         ids::{ClientId, NodeSet, OpId, TxnId},
         text::{decode::decode_named, source::SyntaxTree},
     },
-    checkers::*,
+    checkers::{support::evidence, *},
     engine::{
         events::{
             custom::{CustomType as _, ValueRole},

@@ -5,7 +5,7 @@
 //!     for liveness, after faults have ended ──liveness_result──▶ the same, or Unknown
 //! ```
 //!
-//! Node state is tracked in [`crate::account`], which reports use as well.
+//! Node state is tracked in [`crate::trackers`], which reports use as well.
 
 use super::wording::{FAULTS_NEVER_ENDED, STOPPED_EARLY, witness};
 use crate::{

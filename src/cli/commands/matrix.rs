@@ -121,7 +121,7 @@ pub(crate) fn matrix(environment: &Environment<'_>, arguments: &Arguments) -> Co
         pairs: arguments.pairs,
         catch: &panics.catcher(),
     };
-    let matrix = matrix::build_matrix(&order, arguments.recovery, &mut |runs| {
+    let matrix = matrix::matrix(&order, arguments.recovery, &mut |runs| {
         if environment.format == Format::Human && arguments.cell.is_none() {
             environment.eprint(&format!("the matrix needs about {runs} runs\n"));
         }

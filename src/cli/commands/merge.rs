@@ -31,7 +31,7 @@ use crate::{
     scenario::accounting::Account,
     search::{
         lines::{SweepLine, block_lines},
-        merge::{MergedFiles, MergedSweep, merge_files},
+        merge::{self, MergedFiles, MergedSweep},
         sweep::SweepCoverage,
         sweep_account::{self, UnknownBlocks},
         sweep_stats::SweepStats,
@@ -65,11 +65,11 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             Err(error) => return environment.usage_error(&error),
         }
     }
-    let MergedFiles { sweeps: merged, unreached, uses_server, versions } = match merge_files(&files)
-    {
-        Ok(merged) => merged,
-        Err(error) => return environment.usage_error(&error),
-    };
+    let MergedFiles { sweeps: merged, unreached, uses_server, versions } =
+        match merge::merge(&files) {
+            Ok(merged) => merged,
+            Err(error) => return environment.usage_error(&error),
+        };
     if versions.len() > 1 {
         let versions: Vec<&str> = versions.iter().map(String::as_str).collect();
         environment.eprint(&format!(

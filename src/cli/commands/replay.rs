@@ -31,7 +31,7 @@ use crate::{
     report::{
         json,
         panic::with_panic,
-        timeline::{EventFilter, TimelineOptions, complete_timeline},
+        timeline::{EventFilter, TimelineOptions, timeline},
     },
     search::{recording::verdicts, summary::program_flags},
 };
@@ -141,7 +141,7 @@ fn timeline_until(resolved: &ResolvedRun, run: &Run, target: Target) -> Result<S
     };
     let only =
         EventFilter { events: (1..=event.0).map(EventId).collect(), ..EventFilter::default() };
-    let rendered = complete_timeline(run, &TimelineOptions { only, ..TimelineOptions::default() });
+    let rendered = timeline(run, &TimelineOptions { only, ..TimelineOptions::default() });
     let at = run.entries[event.0 as usize - 1].at.as_seconds_text(6);
     let states = session::states_at(&resolved.file.plan, run, event);
     Ok(format!("{rendered}\nafter {event}, at {at}:\n{states}\n"))

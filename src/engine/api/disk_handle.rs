@@ -32,8 +32,6 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-pub use crate::engine::storage::session::DISK_BYTES_MAX;
-
 /// A node's disk, from [`Ctx::disk`](super::context::Ctx::disk).
 ///
 /// Creating, linking, renaming and removing a file are durable only after [`DiskHandle::sync_dir`].

@@ -386,6 +386,7 @@ impl<'a, P: Protocol> Cluster<'a, P> {
 }
 
 /// A node that is up. It dereferences to the protocol's state, and displays as the node's name.
+#[non_exhaustive]
 pub struct RunningNode<'a, P> {
     id: NodeId,
     name: &'a str,

@@ -404,7 +404,7 @@ pub struct StepInfo {
 ///         ForcePromise => "durability",
 ///     }
 /// }
-/// use splitbrain::engine::api::protocol::Step as _;
+/// use splitbrain::prelude::Step as _;
 /// assert_eq!(Step::ALL[Step::ForcePromise.index()].guards, "durability");
 /// ```
 #[macro_export]

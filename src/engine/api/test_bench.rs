@@ -28,6 +28,7 @@ use std::sync::Arc;
 
 /// One effect of a handler, with nodes and steps identified by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum BenchEffect<M, R, T> {
     /// Sends a message to the named node.
     Send(String, M),

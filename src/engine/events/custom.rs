@@ -333,7 +333,7 @@ impl<T: CustomField> CustomField for Option<T> {
 ///     /// An event was appended to a stream.
 ///     pub struct Appended { stream: u32, amount: i64, seen: Vec<u32> }
 /// }
-/// use splitbrain::engine::events::custom::CustomType as _;
+/// use splitbrain::prelude::CustomType as _;
 ///
 /// let appended = Appended { stream: 7, amount: -40, seen: vec![1, 2] };
 /// assert_eq!(appended.to_string(), "Appended stream 7 amount -40 seen [1, 2]");

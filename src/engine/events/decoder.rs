@@ -16,6 +16,7 @@ use crate::base::{ids::NodeId, list::List};
 
 /// A protocol-defined value, reassembled from the checker events that carried it.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct DecodedValue {
     /// The first checker event that carried the value, for a violation report to cite.
     pub signal: Signal,

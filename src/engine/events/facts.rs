@@ -42,6 +42,7 @@ pub enum Vote {
 
 /// A protocol-independent event that checkers consume, usually derived from a log record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
 pub enum Fact {
     /// A participant voted on a transaction. A Yes leaves it in doubt until it has decided.
     Voted(TxnId, Vote),

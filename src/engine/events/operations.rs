@@ -20,6 +20,7 @@ use std::fmt;
 crate::settings! {
     /// An operation that a client invokes.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    #[non_exhaustive]
     pub enum Operation {
         /// Atomically move an amount between two accounts.
         Transfer {
@@ -209,6 +210,7 @@ impl History {
 
 /// The invocation and outcome of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct HistoryEntry {
     /// The operation's id.
     pub op: OpId,

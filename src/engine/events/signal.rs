@@ -30,6 +30,7 @@ pub struct Signal {
 
 /// The kind of a checker event, with its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum SignalKind {
     /// A node reported a protocol-level event, such as a vote or a commit.
     #[doc(alias = "emitted")]

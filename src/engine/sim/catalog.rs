@@ -41,10 +41,13 @@ pub struct Catalog {
     /// The nodes that serve clients.
     pub serving: Vec<NodeId>,
     /// The names of the message types.
+    #[doc(hidden)]
     pub messages: Labels,
     /// The names of the log record types.
+    #[doc(hidden)]
     pub records: Labels,
     /// The names of the timer types.
+    #[doc(hidden)]
     pub timers: Labels,
     /// The named steps that the guarantees depend on.
     pub steps: &'static [StepInfo],
@@ -242,6 +245,7 @@ impl Catalog {
 
     /// Decodes a custom value into named fields. Returns `None` if the protocol does not declare
     /// its type.
+    #[doc(hidden)]
     pub fn value(&self, custom: &CustomValue) -> Option<DynamicValue> {
         let info = self.words.iter().chain([&EVENT]).find(|info| info.kind == custom.kind)?;
         DynamicValue::of(info, custom)
@@ -289,11 +293,13 @@ impl Catalog {
     }
 
     /// Returns a client's endpoint.
+    #[doc(hidden)]
     pub fn client_end(&self, client: ClientId) -> Endpoint {
         Endpoint(self.nodes.len() as u16 + client.0)
     }
 
     /// Returns an endpoint's name: the node's name, or `client1`, `client2`, …
+    #[doc(hidden)]
     pub fn endpoint(&self, endpoint: Endpoint) -> String {
         let index = usize::from(endpoint.0);
         match self.nodes.get(index) {

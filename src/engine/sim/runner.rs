@@ -271,6 +271,7 @@ pub trait Simulation {
 
 /// The reason that a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum StopReason {
     /// The run reached its end time or ran out of events.
     Finished,

@@ -27,7 +27,7 @@ use std::{
 
 /// The limit on the bytes in a node's files, without their holes. A run needs about four times as much
 /// memory.
-pub const DISK_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const DISK_BYTES_MAX: u64 = 256 << 20;
 /// The limit on the length of a file. Offsets have 32 bits, also when they are rounded up to a unit.
 pub(crate) const FILE_BYTES_MAX: u64 = 3 << 30;
 const PATH_BYTES_MAX: usize = 1024;

@@ -55,6 +55,7 @@ pub struct ObservedOperation {
     pub answers: BTreeSet<u128>,
 }
 
+#[allow(dead_code, reason = "for the integration tests")]
 impl<P: Protocol> World<P> {
     /// Enables the capture that [`World::observe`] needs. Call it before each reset.
     pub fn compare(&mut self) {

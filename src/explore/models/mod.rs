@@ -46,20 +46,6 @@ pub enum Network {
     Lossy,
 }
 
-impl Network {
-    /// All variants.
-    pub const ALL: [Self; 3] = [Self::Set, Self::Multiset, Self::Lossy];
-
-    /// Returns the name used on the command line.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Set => "set",
-            Self::Multiset => "multiset",
-            Self::Lossy => "lossy",
-        }
-    }
-}
-
 /// Whether the coordinator may crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Crashes {

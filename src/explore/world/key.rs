@@ -27,6 +27,7 @@ impl WorldModel {
     /// # Panics
     /// If the network is a multiset, the model is reduced or it checks invariants. Timed runs track
     /// none of these, and the key also lacks the retries and sessions of clients.
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn observed_key(
         &self,
         observed: &ObservedState,

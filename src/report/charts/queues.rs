@@ -36,8 +36,8 @@ use crate::{
         text::{format_duration, plural},
     },
     trackers::{
-        copies::CommittedChange,
         copy_keys::full_copies,
+        copy_lags::CommittedChange,
         copy_lags::CopyLags,
         queues::{self, QueueTracker, QueueWait},
     },

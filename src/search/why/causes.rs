@@ -14,10 +14,11 @@
 use super::{
     Change,
     CounterfactualKind::{Shorter, Without},
-    CounterfactualOutcome, Experiment, Experimenter, FailingRun, Override, fault_path,
-    script::{
+    CounterfactualOutcome, Experiment, Experimenter, FailingRun, Override,
+    descriptions::{
         describe_decision, describe_delivery, describe_fault, describe_fault_of, describe_message,
     },
+    fault_path,
 };
 use crate::{
     base::{

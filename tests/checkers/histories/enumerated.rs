@@ -15,7 +15,7 @@ use super::isolation::{
     Choices, End, State, Step, Transaction, apply_write, lines, permutations, satisfies_level,
 };
 use splitbrain::checkers::history::isolation::{
-    IsolationVerdict, Level, ObjectKind, check_isolation, read,
+    IsolationVerdict, Level, ObjectKind, check_isolation, parse::read,
 };
 use std::{collections::BTreeMap, fmt::Write};
 

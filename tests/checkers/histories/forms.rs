@@ -6,7 +6,7 @@
 
 use super::files::{file, judge};
 use splitbrain::checkers::history::{
-    HistoryKind, HistoryVerdict, Model, ModelConfig, detect_kind, linearizable,
+    HistoryVerdict, Model, ModelConfig, linearizable,
     parse::events::{CasFail, read},
 };
 
@@ -50,7 +50,6 @@ fn every_format_of_a_history_parses_to_the_same_calls() {
     ];
     for form in forms {
         assert_eq!(formatted_actions(Model::Register, &form), ["write 1", "read -> 1"], "{form}");
-        assert_eq!(detect_kind(&form), Ok(HistoryKind::Calls(Model::Register)), "{form}");
     }
 }
 

@@ -12,7 +12,8 @@
 
 use super::papers::anomaly;
 use splitbrain::checkers::history::isolation::{
-    IsolationVerdict, Level, ObjectKind, check_isolation, read, read_with_initial,
+    IsolationVerdict, Level, ObjectKind, check_isolation,
+    parse::{read, read_with_initial},
 };
 use std::{collections::BTreeMap, fmt::Write};
 

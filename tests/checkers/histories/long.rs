@@ -11,7 +11,7 @@ use super::{
 };
 use splitbrain::checkers::history::{
     self as calls, Model,
-    isolation::{IsolationVerdict, Level, ObjectKind, check_isolation, read},
+    isolation::{IsolationVerdict, Level, ObjectKind, check_isolation, parse::read},
     linearizable,
 };
 

@@ -15,7 +15,7 @@ use Level::{
 };
 use ObjectKind::{ListAppend, RwRegister};
 use splitbrain::checkers::history::isolation::{
-    Anomaly, IsolationVerdict, Level, ObjectKind, check_isolation, read,
+    Anomaly, IsolationVerdict, Level, ObjectKind, check_isolation, parse::read,
 };
 use std::{collections::BTreeSet, fmt::Write};
 

@@ -11,9 +11,7 @@ use super::{
     generated::{Lcg, Load, corrupt_result, history_with_timeouts, legal_history},
     naive::{Op, OpKind, history, rules},
 };
-use splitbrain::checkers::history::{
-    HistoryVerdict, Model, ModelConfig, is_linearizable, linearizable,
-};
+use splitbrain::checkers::history::{HistoryVerdict, Model, ModelConfig, linearizable};
 use std::time::Instant;
 
 #[test]
@@ -149,7 +147,6 @@ fn a_history_that_exceeds_the_search_limit_is_unknown() {
     ops.push(op(0, (200, 201), OpKind::ReadList(read)));
     let rules = ModelConfig { states_max: 10_000, ..rules(Model::KvAppend) };
     let history = history(&ops);
-    assert_eq!(is_linearizable(&history, &rules), None);
     match linearizable(&history, &rules).ruling {
         HistoryVerdict::Unknown(why) => assert!(why.contains("10000"), "{why}"),
         other => panic!("{other:?}"),

@@ -16,8 +16,8 @@ use crate::amount::amount;
 use splitbrain::{
     base::time::Duration,
     checkers::history::{
-        self as judges, HistoryVerdict, Model, Proof, PropertyResult, StalenessBounds,
-        linearizable, sessions, staleness,
+        HistoryVerdict, Model, Proof, PropertyResult, StalenessBounds, linearizable, sessions,
+        staleness,
     },
 };
 
@@ -100,7 +100,6 @@ fn check_all_histories(model: Model, alphabet: &[OpKind], calls: usize) -> (u64,
 pub(crate) fn check(model: Model, ops: &[Op], is_legal: bool) {
     let (history, rules) = (history(ops), rules(model));
     let finding = linearizable(&history, &rules);
-    assert_eq!(judges::is_linearizable(&history, &rules), Some(is_legal), "{ops:#?}");
     match finding.ruling {
         HistoryVerdict::Holds | HistoryVerdict::NotExercised => {
             assert!(is_legal, "an illegal history was accepted: {ops:#?}");

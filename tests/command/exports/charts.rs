@@ -537,7 +537,7 @@ fn the_backlog_chart_counts_items_accepted_but_not_yet_processed() {
 #[test]
 fn the_inbox_chart_matches_the_message_queue_length_of_each_node() {
     let inboxes = render_chart(SLOW, "inboxes");
-    let mut stepper = Stepper::new(&inboxes.plan, Seed(1));
+    let mut stepper = Stepper::new(&inboxes.plan, Seed(1), u64::MAX);
     let names = &inboxes.run.catalog.nodes;
     let mut most = 0;
     // The state after an event lasts until the next event.

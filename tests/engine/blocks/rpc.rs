@@ -79,7 +79,7 @@ pub(crate) fn final_state(world: &World<RpcHost>, config: &Config) -> FinalState
                 state
                     .ended
                     .extend(calling.ended.iter().map(|(id, call_outcome)| (*id, *call_outcome)));
-                state.letters += calling.letters.iter().count();
+                state.letters += calling.letters.len();
             }
             RpcHost::Server(serving) => {
                 for (id, answer) in &serving.effects {

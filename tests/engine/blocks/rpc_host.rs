@@ -7,6 +7,7 @@
 //!          ◀── NotDone ──┤ never sent          unknown: a dead letter, redriven periodically
 //! ```
 
+use super::rpc_server::{CachedResponse, Server};
 use serde::{Deserialize, Serialize};
 use splitbrain::{
     base::{
@@ -16,8 +17,8 @@ use splitbrain::{
     blocks::{
         dedup_cache::DedupWindow,
         rpc::{
-            self, AbandonReason, AbandonedCall, CachedResponse, CallId, CallOutcome, Caller,
-            CompletedCall, DeadLetterQueue, Server, Settings, Steps, Targets,
+            self, AbandonReason, CallId, CallOutcome, Caller, CompletedCall, Settings, Steps,
+            caller::{AbandonedCall, Targets},
         },
     },
     engine::{
@@ -144,7 +145,7 @@ pub(crate) struct CallerState {
     // Replayed from the log.
     pub(crate) accepted: BTreeMap<CallId, RequestBody>,
     pub(crate) ended: BTreeMap<CallId, LoggedOutcome>,
-    pub(crate) letters: DeadLetterQueue<RequestBody>,
+    pub(crate) letters: BTreeMap<CallId, AbandonedCall<RequestBody>>,
     // Lost in a crash.
     pub(crate) caller: Caller<RequestBody>,
     pub(crate) given_up: Vec<(CallId, AbandonReason, u16)>,
@@ -189,7 +190,7 @@ impl Protocol for RpcHost {
             return Self::Caller(CallerState {
                 accepted: BTreeMap::new(),
                 ended: BTreeMap::new(),
-                letters: DeadLetterQueue::default(),
+                letters: BTreeMap::new(),
                 caller: Caller::default(),
                 given_up: Vec::new(),
             });
@@ -203,9 +204,8 @@ impl Protocol for RpcHost {
         if !ctx.config().redrive.is_zero() {
             ctx.set_timer(ctx.config().redrive, Timer::Redrive);
         }
-        let is_open = |id: &CallId| {
-            !calling.ended.contains_key(id) && calling.letters.iter().all(|l| l.id != *id)
-        };
+        let is_open =
+            |id: &CallId| !calling.ended.contains_key(id) && !calling.letters.contains_key(id);
         let open = calling.accepted.iter().filter(|(id, _)| is_open(id));
         let open: Vec<_> = open.map(|(id, body)| (*id, *body)).collect();
         if !open.is_empty() && ctx.step(Step::Resume) {
@@ -255,7 +255,7 @@ impl Protocol for RpcHost {
             }
             Timer::Redrive => {
                 ctx.set_timer(ctx.config().redrive, Timer::Redrive);
-                let letters: Vec<_> = calling.letters.iter().map(|l| (l.id, l.body)).collect();
+                let letters: Vec<_> = calling.letters.values().map(|l| (l.id, l.body)).collect();
                 if !letters.is_empty() && ctx.step(Step::Redrive) {
                     for (id, body) in letters {
                         self.resume(id, body, ctx);
@@ -272,9 +272,11 @@ impl Protocol for RpcHost {
             }
             (Self::Caller(calling), Record::Ended(id, call_outcome)) => {
                 calling.ended.insert(id, call_outcome);
-                calling.letters.take(id);
+                calling.letters.remove(&id);
             }
-            (Self::Caller(calling), Record::Letter(letter)) => calling.letters.keep(letter),
+            (Self::Caller(calling), Record::Letter(letter)) => {
+                calling.letters.insert(letter.id, letter);
+            }
             (Self::Server(serving), Record::Took(id, value, answered)) => {
                 serving.sum += value;
                 serving.effects.push((id, serving.sum));

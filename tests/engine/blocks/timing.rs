@@ -17,7 +17,8 @@ use splitbrain::{
         time::{Duration, Time},
     },
     blocks::rpc::{
-        AbandonReason, BreakerPolicy, Budget, CallId, Hedge, Jitter, Retry, Settings, State,
+        AbandonReason, BreakerPolicy, Budget, CallId, Hedge, Jitter, Retry, Settings,
+        breaker::State,
     },
     engine::{
         clients::{ClientRequest, NextTiming, OperationRng, RequestTarget, Workload},

@@ -139,7 +139,7 @@ impl Checker for AlwaysUnknown {
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         let verdict = Verdict::Unknown(REASON.to_owned());
-        vec![CheckResult { property: PROPERTY, verdict, exercised: 1, note: String::new() }]
+        vec![CheckResult::new(PROPERTY, verdict, 1, String::new())]
     }
 
     fn explorable(&self) -> &'static [&'static str] {

@@ -15,6 +15,7 @@ macro_rules! codes {
     ($($code:ident $number:literal $title:literal $explanation:literal)*) => {
         /// A diagnostic code, such as `SB0101`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[non_exhaustive]
         pub enum Code {
             $(#[doc = $title] $code,)*
         }

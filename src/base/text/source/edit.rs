@@ -24,10 +24,12 @@ use crate::base::text::diagnostic::Diagnostic;
 
 /// Source text with command-line overrides applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct EditedText {
     /// The text after all edits.
     pub text: String,
     /// The insertions, oldest first, with spans into the edited text.
+    #[doc(hidden)]
     pub insertions: Vec<Insertion>,
 }
 
@@ -64,6 +66,7 @@ impl EditedText {
     ///
     /// # Errors
     /// Fails if the path does not resolve or the value is not valid RON.
+    #[doc(hidden)]
     pub fn set(&mut self, path: &str, value: &str, flag: &str) -> Result<(), PathError> {
         let value = as_ron(value)?;
         if let Some(position) = layout::insertion_point(path) {
@@ -112,12 +115,14 @@ impl EditedText {
     }
 
     /// Returns the most recent flag whose insertion touches `span`.
+    #[doc(hidden)]
     pub fn flag_at(&self, span: Span) -> Option<&str> {
         let touching = self.insertions.iter().rev().find(|insertion| insertion.span.touches(span));
         touching.map(|insertion| insertion.flag.as_str())
     }
 
     /// Adds a help line naming the flag to each diagnostic that points at inserted text.
+    #[doc(hidden)]
     pub fn name_flags(&self, diagnostics: &mut [Diagnostic]) {
         for diagnostic in diagnostics {
             if let Some(flag) = self.flag_at(diagnostic.span) {

@@ -28,6 +28,7 @@ use crate::{
 ///
 /// # Errors
 /// Returns all errors in line order.
+#[allow(dead_code, reason = "for the integration tests")]
 pub fn read(text: &str, kind: ObjectKind) -> Result<TransactionLog, Vec<LineError>> {
     read_with_initial(text, kind, None)
 }

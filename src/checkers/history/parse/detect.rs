@@ -60,11 +60,6 @@ impl HistoryKind {
 ///
 /// # Errors
 /// Returns a message that explains why the history is unsupported and suggests an alternative.
-pub fn detect_kind(text: &str) -> Result<HistoryKind, String> {
-    kind_of(&EventLog::of(text))
-}
-
-/// Like [`detect_kind`], for a history that has been read.
 pub(crate) fn kind_of(log: &EventLog) -> Result<HistoryKind, String> {
     if let Some(kind) = transaction_kind(log) {
         return Ok(HistoryKind::Transactions(kind));

@@ -68,21 +68,10 @@ pub enum CasFail {
 ///
 /// # Errors
 /// Returns all errors in line order.
+#[allow(dead_code, reason = "for the integration tests")]
 pub fn read(text: &str, model: Model, cas_fail: CasFail) -> Result<History, Vec<LineError>> {
     let log = EventLog::of(text);
     read_calls(&log, model, log.initial.as_deref(), cas_fail)
-}
-
-/// Like [`read`], with an explicit initial value in JSON. A delete restores that value.
-///
-/// # Errors
-/// Returns all errors in line order.
-pub fn read_with_initial(
-    text: &str,
-    (model, initial): (Model, Option<&str>),
-    cas_fail: CasFail,
-) -> Result<History, Vec<LineError>> {
-    read_calls(&EventLog::of(text), model, initial, cas_fail)
 }
 
 /// Interprets the events of `log` as calls on objects of `model`.
@@ -101,34 +90,9 @@ pub(crate) fn read_calls(
     Ok(matcher.finish())
 }
 
-/// Returns whether `text` is empty or looks like a history, which may be malformed.
-pub fn is_history(text: &str) -> bool {
-    text.trim().is_empty() || EventLog::of(text).has_events() || text.contains("invoke")
-}
-
-/// Returns the first event's `initial` field as JSON, or as an unquoted string for a mutex.
-pub fn initial_state(text: &str, model: Model) -> Option<String> {
-    let initial = EventLog::of(text).initial?;
-    match parse_json_value(&initial) {
-        Ok(RawValue::Text(word)) if model == Model::Mutex => Some(word.into_owned()),
-        _ => Some(initial),
-    }
-}
-
-/// Interns a JSON scalar. Returns `None` for arrays and objects.
-pub fn intern_json(history: &mut History, json: &Json) -> Option<Value> {
-    let text = json.to_string();
-    intern_scalar(&mut history.names, &parse_json_value(&text).ok()?)
-}
-
 /// Interns any JSON value.
 pub(crate) fn intern_any_json(history: &mut History, json: &Json) -> Option<Value> {
     Some(intern(&mut history.names, &parse_json_value(&json.to_string()).ok()?))
-}
-
-/// Interns a scalar. Returns `None` for lists and maps.
-pub(crate) fn intern_scalar(names: &mut ValueInterner, data: &RawValue<'_>) -> Option<Value> {
-    (!matches!(data, RawValue::List(_) | RawValue::Map(_))).then(|| intern(names, data))
 }
 
 /// Interns a value. Objects that differ only in the order of their fields are equal.
@@ -145,12 +109,7 @@ pub(crate) fn intern(names: &mut ValueInterner, data: &RawValue<'_>) -> Value {
     }
 }
 
-/// Splits the string `value` into elements in the same way as the values of the kv-append history
-/// `text`.
-pub fn split_string_value(text: &str, value: &str) -> Vec<String> {
-    split_string(&EventLog::of(text), value)
-}
-
+/// Splits the string `value` into elements in the same way as the values of a kv-append history.
 pub(crate) fn split_string(log: &EventLog, value: &str) -> Vec<String> {
     let parts = detect_encoding(log, Model::KvAppend).tokenizer.split(value);
     parts.iter().filter_map(RawValue::as_text).map(str::to_owned).collect()

@@ -87,19 +87,12 @@ struct StepBack {
 ///
 /// # Errors
 /// Returns all errors, with line numbers.
+#[allow(dead_code, reason = "for the integration tests")]
 pub fn read(text: &str) -> Result<FactLog, Vec<LineError>> {
     read_files(&[text], &ReadOptions::default(), &[]).map(|input| input.log)
 }
 
-/// Parses a client history of charge requests.
-///
-/// # Errors
-/// Returns all errors, with line numbers.
-pub fn charges(text: &str) -> Result<FactLog, Vec<LineError>> {
-    charges_of(&EventLog::of(text))
-}
-
-/// Like [`charges()`], for a history that has been read.
+/// Reads a client history of charge requests. Returns all errors, with line numbers.
 pub(crate) fn charges_of(log: &EventLog) -> Result<FactLog, Vec<LineError>> {
     let facts = charges::read(log)?.finish()?;
     Ok(FactLog { checks: vec!["Idempotency".to_owned()], clients_only: true, ..facts })
@@ -108,12 +101,6 @@ pub(crate) fn charges_of(log: &EventLog) -> Result<FactLog, Vec<LineError>> {
 /// Returns whether `text` looks like a fact log.
 pub fn is_fact_log(text: &str) -> bool {
     sniff(text, &ReadOptions::default()).is_some()
-}
-
-/// Returns whether `text` may be one node's part of a multi-node log. A log whose header lists
-/// several nodes is complete.
-pub fn is_partial_log(text: &str) -> bool {
-    sniff(text, &ReadOptions::default()).is_some_and(|nodes| nodes < 2)
 }
 
 /// How far a log without an end event is extended, to detect whether it stopped too early.

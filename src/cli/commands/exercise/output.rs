@@ -18,7 +18,6 @@ use crate::{
         claims::{ClaimResult, ClaimStatus},
         grade::part_grade,
         load::{Course, Exercise},
-        page::level_description,
         verify::{PartOutcome, PartReport},
     },
 };
@@ -36,7 +35,7 @@ pub(super) fn list(course: &Course, progress: &Progress) -> String {
         text += &format!(
             "{mark}  {number:>2}  {id:<width$}  {} ({}, {} min)\n",
             file.title,
-            level_description(file.level).replace(": ", ", "),
+            file.level.description().replace(": ", ", "),
             file.minutes
         );
     }

@@ -450,7 +450,7 @@ pub(super) fn states_at(plan: &Plan, run: &Run, event: EventId) -> String {
 /// Creates a stepper that stops where the run did, or before its panic.
 fn stepper_of(plan: &Plan, run: &Run) -> Stepper {
     let events_max = run.repeatable_events().expect("a run without a first state is not stepped");
-    Stepper::with_event_limit(plan, run.seed, events_max)
+    Stepper::new(plan, run.seed, events_max)
 }
 
 /// Formats the state of each node at the stepper's position.

@@ -16,7 +16,7 @@ use crate::{
     report::{
         screen::{JudgedRun, SummaryContext, brief_screen, verbose_screen, verdict_text},
         story::{Key, RequestStory, Story, can_explain, follow, step_lines},
-        timeline::{TimelineOptions, complete_timeline},
+        timeline::{TimelineOptions, timeline},
     },
     scenario::{accounting::Account, plan::ExpectationResult, presets, run::Run},
 };
@@ -40,11 +40,11 @@ impl ScenarioRunner<'_> {
             environment.print("\n");
         }
         if self.arguments.trace {
-            let rendered = complete_timeline(run, &TimelineOptions::default());
+            let rendered = timeline(run, &TimelineOptions::default());
             environment.print(&format!("{rendered}\n"));
             environment.eprint(&hints::pager_hint(&rendered));
         } else if self.ends_at_hang {
-            let rendered = complete_timeline(run, &TimelineOptions::default());
+            let rendered = timeline(run, &TimelineOptions::default());
             let lines: Vec<&str> = rendered.lines().collect();
             let last = &lines[lines.len().saturating_sub(LINES_BEFORE_HANG)..];
             environment.print(&format!("{}\n\n", last.join("\n")));

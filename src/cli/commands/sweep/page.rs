@@ -17,8 +17,7 @@ use crate::{
         page::story_html,
         story::record,
         sweep_page::{
-            CaseDetails, ExpectationStatus, FailureGroup, PropertyCounts, SweepCase,
-            sweep_page_with_details,
+            CaseDetails, ExpectationStatus, FailureGroup, PropertyCounts, SweepCase, sweep_page,
         },
     },
     scenario::{
@@ -193,7 +192,7 @@ impl SweepSession<'_> {
     pub(super) fn write_page(&self, cases: Vec<(SweepCase, CaseDetails)>) -> Result<(), String> {
         let Some(path) = &self.arguments.report else { return Ok(()) };
         let (cases, details): (Vec<_>, Vec<_>) = cases.into_iter().unzip();
-        let page = sweep_page_with_details("Sweep", &self.command(path), &cases, &details);
+        let page = sweep_page("Sweep", &self.command(path), &cases, &details);
         let written = write_page(path, &page)?;
         self.environment.eprint(&format!("wrote {written}\n"));
         Ok(())

@@ -102,7 +102,7 @@ impl<'a> Screens<'a> {
         }
         let offers_expect =
             plan.is_some_and(|plan| !has_fixed_expect(plan, head.scenario.as_ref()));
-        self.add_text(&summary::render_accounted(head, swept, account, &detail, offers_expect));
+        self.add_text(&summary::render_text(head, swept, account, &detail, offers_expect));
         let failures = head.unexpected(&swept.tally);
         let failing = failures.iter().map(|(_, failure)| failure.smallest).min();
         if let (Some(plan), Some(seed)) =

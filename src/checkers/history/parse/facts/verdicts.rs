@@ -31,6 +31,7 @@ const EXPLAIN_BOOT: &str =
 impl FactLog {
     /// Runs a checker over the log and returns its results.
     #[doc(alias = "check")]
+    #[allow(dead_code, reason = "for the integration tests")]
     pub fn judged(&self, checker: &mut dyn Checker) -> Vec<CheckResult> {
         let mut results = self.results(checker);
         self.restore_ids(&mut results);

@@ -8,36 +8,27 @@
 //! Pages are generated from the data that `verify` uses, and a test checks that they are up to
 //! date. They do not include solutions.
 
-use super::{
-    assess::REFERENCE_SEED_COUNT,
-    load::{Course, Exercise},
-    model::{Level, Part},
-};
-use crate::{
+use splitbrain::{
     base::text::{decode::decode_named, source::SyntaxTree},
-    scenario::catalogue,
+    course::{
+        assess::REFERENCE_SEED_COUNT,
+        load::{Course, Exercise, built_in},
+        model::Part,
+    },
+    scenario::catalogue::{self, GROUPS, OTHERS},
 };
-
-/// Returns the description of a difficulty level.
-pub fn level_description(level: Level) -> &'static str {
-    match level {
-        Level::A => "A (change one setting)",
-        Level::B => "B (change several settings)",
-        Level::C => "C (write Rust)",
-    }
-}
 
 /// The first line of every generated page.
 const GENERATED_NOTICE: &str =
     "<!-- Generated from book/course by a test; SPLITBRAIN_BLESS=1 regenerates it. -->\n\n";
 
 /// Renders the course index as Markdown.
-pub fn index(course: &Course) -> String {
+pub(super) fn index(course: &Course) -> String {
     let mut page = format!("{GENERATED_NOTICE}# Exercises\n\n");
     page += "| | exercise | level | minutes | points |\n|---|---|---|---|---|\n";
     for exercise in &course.exercises {
         let Exercise { number, folder, file, .. } = exercise;
-        let level = level_description(file.level);
+        let level = file.level.description();
         page += &format!(
             "| {number} | [{}]({folder}.md) | {level} | {} | {} |\n",
             file.title,
@@ -80,7 +71,7 @@ fn protocol(text: &str) -> Option<String> {
 }
 
 /// Renders an exercise's page as Markdown.
-pub fn exercise(exercise: &Exercise) -> String {
+pub(super) fn exercise(exercise: &Exercise) -> String {
     let Exercise { number, id, file, .. } = exercise;
     let mut page = format!("{GENERATED_NOTICE}{}\n", exercise.start("task.md").trim_end());
     page += "\n## Grading\n";
@@ -113,8 +104,15 @@ pub fn exercise(exercise: &Exercise) -> String {
     }
     page += &format!(
         "\n---\nExercise {number} · level {} · about {} minutes\n",
-        level_description(file.level),
+        file.level.description(),
         file.minutes
     );
     page
+}
+
+#[test]
+fn every_catalogue_group_has_an_exercise_and_every_exercise_has_a_group() {
+    let index = index(&Course::read(&built_in()).expect("the course is valid"));
+    assert!(GROUPS.iter().all(|group| index.contains(group.title)), "{index}");
+    assert!(!index.contains(OTHERS), "{index}");
 }

@@ -1,4 +1,4 @@
-//! The RPC server, which answers duplicate requests from a response cache.
+//! A server for the tests of calls, which answers duplicate requests from a response cache.
 //!
 //! ```text
 //!   Request ──▶ cached? ──yes──▶ Response from the cache
@@ -8,46 +8,47 @@
 //! The response is logged in the same record as the effect. Otherwise a crash between the two would
 //! let a duplicate take effect again.
 
-use super::{CallId, Message, Peer};
-use crate::blocks::{
-    dedup_cache::{DedupCache, DedupWindow},
-    prelude::*,
-};
 use serde::{Deserialize, Serialize};
+use splitbrain::{
+    blocks::{
+        dedup_cache::{DedupCache, DedupWindow},
+        rpc::{CallId, Message, Peer},
+    },
+    prelude::{Ctx, NodeId, Time},
+};
 
 /// A response that the embedding protocol logs together with the call's effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Answered")]
-pub struct CachedResponse<A> {
+pub(crate) struct CachedResponse<A> {
     /// The call's idempotency key.
-    pub id: CallId,
+    pub(crate) id: CallId,
     /// The response payload.
-    pub answer: A,
+    pub(crate) answer: A,
     /// The time of the response. Set only with a time-based window.
-    pub at: Option<Time>,
+    pub(crate) at: Option<Time>,
 }
 
 /// The state of a server; all of it is replayed from the embedding protocol's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Server<A> {
+pub(crate) struct Server<A> {
     window: DedupWindow,
     responses: DedupCache<CallId, A>,
 }
 
 impl<A: Clone> Server<A> {
     /// Creates a server with the given deduplication window.
-    pub fn new(window: DedupWindow) -> Self {
+    pub(crate) fn new(window: DedupWindow) -> Self {
         Self { window, responses: DedupCache::new(window) }
     }
 
     /// Caches a logged response. Call it from the embedding protocol's `apply`.
-    pub fn remember(&mut self, response: CachedResponse<A>) {
+    pub(crate) fn remember(&mut self, response: CachedResponse<A>) {
         self.responses.insert(response.id, response.answer, response.at);
     }
 
     /// Returns `true` if the embedding protocol must execute the request; otherwise resends the
     /// cached response. A scenario can turn off this check by disabling the `deduplicate` step.
-    pub fn is_new<Q, P: Peer<Q, A>>(
+    pub(crate) fn is_new<Q, P: Peer<Q, A>>(
         &self,
         from: NodeId,
         id: CallId,
@@ -64,7 +65,7 @@ impl<A: Clone> Server<A> {
     }
 
     /// Builds the cache entry to log with the call's effect.
-    pub fn answered<Q, P: Peer<Q, A>>(
+    pub(crate) fn answered<Q, P: Peer<Q, A>>(
         &self,
         id: CallId,
         answer: A,
