@@ -112,6 +112,8 @@ pub mod engine;
     allow(dead_code, reason = "only Linux on x86-64 has a tracer")
 )]
 mod kernel;
+#[cfg(not(target_family = "wasm"))]
+mod linux;
 mod sql;
 
 mod blueprint;

@@ -27,7 +27,9 @@ mod tracer;
 pub mod exit;
 
 use crate::{
-    engine::sim::cancel::CANCELLED_MESSAGE, scenario::registry::Registry,
+    engine::sim::cancel::CANCELLED_MESSAGE,
+    linux::support::{HostFailure, waiting::is_interrupted},
+    scenario::registry::Registry,
     search::summary::set_program_flags,
 };
 use clap::{Parser, Subcommand, ValueEnum};
@@ -43,7 +45,7 @@ use std::{
 };
 use support::{
     postgres::{Postgres, PostgresArguments},
-    program::{HostFailure, ProgramArguments, ProgramLauncher},
+    program::{ProgramArguments, ProgramLauncher},
     watchdog::{Watchdog, WatchdogArguments, disable_experiments_if_requested, watch_command},
 };
 
@@ -356,7 +358,7 @@ fn execute(
         environment.ci.add_error(None, &message);
         return support::threads::combine_codes(code, exit::Code::Inconclusive);
     }
-    match support::threads::is_interrupted() {
+    match is_interrupted() {
         true => code.most_severe(exit::Code::Interrupted),
         false => code,
     }

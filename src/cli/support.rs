@@ -8,7 +8,6 @@ mod diagnostics;
 pub(super) mod divergence;
 pub(super) mod embedded;
 pub(super) mod file_io;
-pub(super) mod file_tree;
 pub(super) mod help;
 pub(super) mod kinder_disks;
 pub(super) mod limits;
@@ -22,13 +21,9 @@ pub(super) mod program;
 pub(crate) mod program_digests;
 pub(super) mod schema_files;
 pub(super) mod shell;
-#[cfg_attr(not(unix), expect(dead_code, reason = "only the watchdog uses it there"))]
-pub(super) mod stopwatch;
 mod stray;
 pub(super) mod streams;
 pub(super) mod summary;
-#[cfg(unix)]
-pub(super) mod temporary_folder;
 pub(super) mod threads;
 pub(super) mod unoptimized;
 pub(super) mod walk;

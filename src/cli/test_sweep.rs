@@ -15,7 +15,7 @@ use super::{
     support::{
         embedded, file_io,
         panics::displayed,
-        threads::{INTERRUPTED, ThreadPool, text_limit_error, thread_count, with_stop_check},
+        threads::{ThreadPool, text_limit_error, thread_count, with_stop_check},
     },
 };
 use crate::{
@@ -28,6 +28,7 @@ use crate::{
     },
     blueprint::coverage::ModelCoverage,
     cli::{prelude::*, support::schema_files},
+    linux::support::waiting::INTERRUPTED,
     report::{
         failure_summary::failure_summary,
         page::{PageOptions, page},

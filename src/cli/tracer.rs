@@ -59,10 +59,6 @@ mod traps;
 mod untouched;
 mod vdso;
 
-use super::support::{
-    program::{CommandLine, HostFailure, child::start_error},
-    temporary_folder::TemporaryFolder,
-};
 use crate::{
     base::time,
     engine::api::{
@@ -70,6 +66,7 @@ use crate::{
         tracer::{CallResult, FileCall, KernelModel, Tracer},
     },
     kernel::{Kernel, clock::History},
+    linux::support::{HostFailure, temporary_folder::TemporaryFolder},
 };
 use cluster::ClusterTracer;
 use launch::Invocation;
@@ -83,10 +80,25 @@ use std::{
 };
 use tracees::Stop;
 
+pub(super) use launch::find_program;
+
+/// Fails if this machine cannot trace.
+pub(super) fn check_machine() -> Result<(), String> {
+    static TRIAL: OnceLock<Result<(), String>> = OnceLock::new();
+    TRIAL.get_or_init(try_tracing).clone().map_err(|reason| {
+        format!(
+            "cannot be traced on this machine ({reason})\ntracing needs ptrace, seccomp and \
+             `process_vm_readv`; in Docker, add `--cap-add SYS_PTRACE`. An engine in Rust can use \
+             `DiskHandle` instead"
+        )
+    })
+}
+
 /// What the tracers of one command share.
 #[derive(Debug)]
 pub(super) struct Tracing {
-    command: CommandLine,
+    /// The words of `--program`; never empty.
+    command: Vec<String>,
     /// The value of `--program-timeout`.
     timeout: Option<time::Duration>,
     host_failure: Arc<OnceLock<HostFailure>>,
@@ -98,7 +110,7 @@ pub(super) struct Tracing {
 
 impl Tracing {
     pub(super) fn new(
-        command: CommandLine,
+        command: Vec<String>,
         timeout: Option<time::Duration>,
         host_failure: Arc<OnceLock<HostFailure>>,
     ) -> Arc<Self> {
@@ -109,20 +121,6 @@ impl Tracing {
             scratch: OnceLock::new(),
             invocation: OnceLock::new(),
             prepared: preparation::Results::default(),
-        })
-    }
-
-    /// Fails if this machine cannot trace, or the command names no program.
-    pub(super) fn check(&self) -> Result<(), String> {
-        static TRIAL: OnceLock<Result<(), String>> = OnceLock::new();
-        launch::find_program(&self.command.words[0])
-            .map_err(|error| start_error(&self.command, None, &error))?;
-        TRIAL.get_or_init(try_tracing).clone().map_err(|reason| {
-            format!(
-                "cannot be traced on this machine ({reason})\ntracing needs ptrace, seccomp and \
-                 `process_vm_readv`; in Docker, add `--cap-add SYS_PTRACE`. An engine in Rust can use \
-                 `DiskHandle` instead"
-            )
         })
     }
 

@@ -24,10 +24,11 @@ use crate::{
             loading::scenario_files,
             overrides::Overrides,
             panics::{PanicWatch, catch_panic},
-            threads::{INTERRUPTED, ThreadPool},
+            threads::ThreadPool,
         },
     },
     engine::sim::runner::ProtocolFactory,
+    linux::support::waiting::INTERRUPTED,
     scenario::{
         load::{edit, load},
         model::Expect,

@@ -16,11 +16,9 @@ use crate::{
     cli::{
         Format,
         prelude::*,
-        support::{
-            ci::settings::is_settings, file_io, overrides::Overrides, panics::catch_panic,
-            threads::is_interrupted,
-        },
+        support::{ci::settings::is_settings, file_io, overrides::Overrides, panics::catch_panic},
     },
+    linux::support::waiting::is_interrupted,
     scenario::{
         accounting::{Exemption, NotApplicable, Untested},
         guard::{self, applies_to_minimal_run},

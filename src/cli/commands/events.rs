@@ -13,11 +13,8 @@ use crate::{
         text::{plural::plural, sanitize::sanitize_lines, wrap::paragraph},
     },
     checkers::rules::{EventType, Events as _, Recorder},
-    cli::{
-        Format,
-        prelude::*,
-        support::{panics::catch_panic, threads::is_interrupted},
-    },
+    cli::{Format, prelude::*, support::panics::catch_panic},
+    linux::support::waiting::is_interrupted,
     report::{events::event_line, json::SCHEMA},
 };
 use serde_json::{Map, Value as Json, json};

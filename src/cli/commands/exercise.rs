@@ -32,7 +32,7 @@ use crate::{
             panics::catch_panic,
             program::ProgramLauncher,
             shell::shell_path,
-            threads::{INTERRUPTED, ThreadPool, thread_count},
+            threads::{ThreadPool, thread_count},
         },
     },
     course::{
@@ -42,6 +42,7 @@ use crate::{
         trial::RunEnvironment,
         verify::{PartOutcome, PartReport, RejectionReason, VerifyError, counterexample_trace},
     },
+    linux::support::waiting::INTERRUPTED,
     search::block::PanicCatcher,
 };
 use clap::Subcommand;

@@ -31,7 +31,6 @@ use crate::{
             loading::LoadedScenario,
             overrides::Overrides,
             shell::{search_command, set_flags, shell_path},
-            threads::is_interrupted,
             unoptimized,
         },
     },
@@ -43,6 +42,7 @@ use crate::{
         scope::Omission,
         world::{Budgets, Checks, ExploreError, ModelMode, Network, WorldOptions},
     },
+    linux::support::waiting::is_interrupted,
     scenario::{
         script::{DeliverySpec, MessageLine},
         write::Draft,

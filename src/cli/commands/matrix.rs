@@ -25,10 +25,10 @@ use crate::{
             overrides::Overrides,
             panics::PanicWatch,
             shell::{set_flags, shell_path},
-            threads::is_interrupted,
         },
     },
     engine::observe::trace::TraceKind,
+    linux::support::waiting::is_interrupted,
     report::{
         charts,
         heat_map::{self, CellOutcome, HeatMap},

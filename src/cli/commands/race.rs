@@ -26,10 +26,11 @@ use crate::{
             overrides::Overrides,
             panics::{PanicWatch, displayed},
             shell::{count_within, search_command, set_flags, shell_path},
-            threads::{INTERRUPTED, ThreadPool, is_interrupted, thread_count},
+            threads::{ThreadPool, thread_count},
         },
     },
     diagnosis::regression::search_comment,
+    linux::support::waiting::{INTERRUPTED, is_interrupted},
     scenario::{
         load::{Override, load, rewrite},
         run::PANIC,

@@ -22,7 +22,6 @@ use crate::{
     },
     blueprint::coverage::situations::Situations,
     checkers::Verdict,
-    cli::support::kinder_disks::notes_on_rules,
     cli::{
         Format,
         prelude::*,
@@ -31,6 +30,7 @@ use crate::{
             ci::{CiSuite, RunSuiteBuilder},
             divergence::ensure_repeatable,
             file_io,
+            kinder_disks::notes_on_rules,
             loading::LoadedScenario,
             lookup::ScenarioIndex,
             overrides::Overrides,
@@ -38,7 +38,7 @@ use crate::{
             paths::{ReportFolder, RunIdentity, canonical_path},
             program_digests,
             summary::Summary,
-            threads::{combine_codes, is_interrupted},
+            threads::combine_codes,
             watchdog::{Hang, on_hang},
         },
     },
@@ -50,6 +50,7 @@ use crate::{
             runner::StopReason,
         },
     },
+    linux::support::waiting::is_interrupted,
     report::{
         charts::{self, Chart},
         event_format::EventFormatter,

@@ -22,7 +22,6 @@ use crate::{
             panics::catch_panic,
             paths::canonical_path,
             shell::shell_path,
-            threads::is_interrupted,
         },
     },
     diagnosis::{
@@ -30,6 +29,7 @@ use crate::{
         regression::{self, Origin, Strength},
         shrunk::{self, format_reduced_counts, format_remaining, format_sizes, not_minimal_note},
     },
+    linux::support::waiting::is_interrupted,
     scenario::registry::Registry,
     search::{
         fingerprint::{Fingerprint, PANIC},

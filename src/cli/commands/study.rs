@@ -30,10 +30,11 @@ use crate::{
             lookup::find_by_name,
             panics::catch_panic,
             schema_files::embedded_in,
-            threads::{INTERRUPTED, ThreadPool, thread_count},
+            threads::{ThreadPool, thread_count},
             unoptimized,
         },
     },
+    linux::support::waiting::INTERRUPTED,
     scenario::load::LoadError,
     search::{
         summary::{program_flags, run_command},

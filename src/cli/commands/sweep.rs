@@ -40,10 +40,11 @@ use crate::{
             overrides::Overrides,
             panics::catch_panic,
             summary::{Summary, variant_name},
-            threads::{Deadline, INTERRUPTED, ThreadPool, combine_codes, thread_count},
+            threads::{ThreadPool, combine_codes, thread_count},
             unoptimized,
         },
     },
+    linux::support::waiting::{Deadline, INTERRUPTED},
     scenario::accounting::Account,
     search::{
         floors::CoverageFloor,

@@ -18,13 +18,14 @@ use crate::{
             lookup::ScenarioIndex,
             schema_files::embedded_in,
             shell::shell_path,
-            threads::{INTERRUPTED, ThreadPool, is_interrupted, thread_count},
+            threads::{ThreadPool, thread_count},
         },
     },
     diagnosis::{
         regression::guard_of_failure,
         why::{Commands, Report, Surface, explain},
     },
+    linux::support::waiting::{INTERRUPTED, is_interrupted},
     scenario::load::{edit, load},
     search::why::{Experimenter, FailingRun, GuardWriter},
 };

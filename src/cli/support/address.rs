@@ -26,12 +26,12 @@ use super::{
     panics::catch_panic,
     program::is_debugging,
     shell::{set_flags, shell_path},
-    threads::is_interrupted,
 };
 use crate::{
     base::text::sanitize::sanitize,
     cli::{commands::run::limit_duration, prelude::*},
     engine::observe::trace::ENGINE_EPOCH,
+    linux::support::waiting::is_interrupted,
     search::{
         nondeterminism,
         recording::{ReadError, RecordedRun},

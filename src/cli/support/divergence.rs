@@ -12,14 +12,12 @@
 
 use crate::{
     base::text::{plural::plural, sanitize::sanitize},
-    cli::{
-        prelude::*,
-        support::{panics::catch_panic, threads::is_interrupted},
-    },
+    cli::{prelude::*, support::panics::catch_panic},
     engine::{
         observe::trace::{Recording, TraceKind},
         sim::runner::StopReason,
     },
+    linux::support::waiting::is_interrupted,
     report::event_format::{EventFormatter, clipped},
     search::{
         divergence::{Divergence, EventEquality, EventSummary, first_difference, summarize_events},

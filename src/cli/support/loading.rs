@@ -12,9 +12,7 @@ use super::{
     embedded::{self, ROOT},
     file_io,
     lookup::{LookupError, find, find_file},
-    schema_files,
-    threads::is_interrupted,
-    walk,
+    schema_files, walk,
 };
 use crate::{
     base::text::{
@@ -25,6 +23,7 @@ use crate::{
     blueprint::server::Server,
     checkers::rules::{RuleSet, check_file, parse_file},
     cli::{Format, prelude::*},
+    linux::support::waiting::is_interrupted,
     manual::setting_paths::full_paths,
     scenario::{
         load::{LoadError, edit, load},

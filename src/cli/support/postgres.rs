@@ -34,10 +34,10 @@ mod site;
 #[cfg(unix)]
 mod snapshots;
 
-use super::threads::INTERRUPTED;
 use crate::{
     base::model_version::ModelVersion,
     cli::prelude::*,
+    linux::support::waiting::INTERRUPTED,
     search::summary::shell_quote,
     sql::server::{Database, Failure, FailureKind, SchemaCache, Server},
 };

@@ -9,10 +9,7 @@
 
 #[cfg(unix)]
 pub(crate) mod child;
-#[cfg(unix)]
-pub(crate) mod time_limit;
 
-use super::threads::INTERRUPTED;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 use crate::cli::tracer;
 use crate::{
@@ -21,6 +18,7 @@ use crate::{
         program::{Connection, IdleChild, Launcher, Purpose},
         remarks::Remarks,
     },
+    linux::support::{HostFailure, waiting::INTERRUPTED},
     search::summary::shell_quote,
 };
 use std::{
@@ -127,16 +125,6 @@ impl CommandLine {
     }
 }
 
-/// A failure that the machine may have caused, instead of the program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HostFailure {
-    /// A child could not be started, or did not answer the greeting in time.
-    Start,
-    /// A child did not answer an event in time, or was killed, as for lack of memory.
-    #[cfg_attr(not(unix), expect(dead_code, reason = "only Unix starts children"))]
-    Run,
-}
-
 #[expect(clippy::disallowed_types, reason = "threads pass children on to each other")]
 type IdleChildren = std::sync::Mutex<Vec<IdleChild>>;
 
@@ -174,7 +162,11 @@ impl ProgramLauncher {
         let host_failure = Arc::default();
         Self {
             #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-            tracing: tracer::Tracing::new(command.clone(), timeout, Arc::clone(&host_failure)),
+            tracing: tracer::Tracing::new(
+                command.words.clone(),
+                timeout,
+                Arc::clone(&host_failure),
+            ),
             command,
             timeout,
             folder,
@@ -260,7 +252,10 @@ impl Launcher for ProgramLauncher {
 
     fn check_tracing(&self) -> Result<(), String> {
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-        return self.tracing.check();
+        return match tracer::find_program(&self.command.words[0]) {
+            Ok(_) => tracer::check_machine(),
+            Err(error) => Err(child::start_error(&self.command, None, &error)),
+        };
         #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
         Err("can be traced only on Linux for x86-64\nuse such a machine; an engine in Rust can use \
              `DiskHandle` on any"

@@ -18,6 +18,7 @@ use crate::{
     blocks::program::release_child,
     cli::{exit::Code, support::watchdog::watched},
     engine::sim::cancel::{has_stopped, set_stop_check},
+    linux::support::waiting::{Deadline, INTERRUPTED, is_interrupted},
     search::sweep::{JobExecutor, JobFn, WorkerStopReason},
 };
 use signal_hook::{
@@ -29,17 +30,13 @@ use std::{
     ffi::c_int,
     ops::ControlFlow,
     sync::{
-        Arc, LazyLock, Once,
+        Arc, Once,
         atomic::{AtomicBool, Ordering},
         mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
     thread::{self, ScopedJoinHandle},
     time::Duration,
 };
-
-/// The wall-clock time at which a sweep stops.
-#[expect(clippy::disallowed_types, reason = "the time limit is in wall-clock time")]
-pub(crate) type Deadline = std::time::Instant;
 
 /// The maximum number of jobs per thread that are dispatched but whose results are not yet merged.
 const JOBS_AHEAD_MAX: u64 = 4;
@@ -55,9 +52,6 @@ pub(crate) struct ThreadPool<'a> {
     pub(crate) jobs_min: u64,
     pub(crate) interrupted: &'a AtomicBool,
 }
-
-/// Set when the process receives SIGINT or SIGTERM, or must stop as if it had.
-pub(crate) static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
 std::thread_local! {
     /// The deadline for runs on this thread.
@@ -103,11 +97,6 @@ fn arm_after_interrupt(exit_flags: &[(Duration, Arc<AtomicBool>)]) {
         thread::sleep(window.saturating_sub(interrupted_at.elapsed()));
         exits.store(true, Ordering::SeqCst);
     }
-}
-
-/// Returns whether SIGINT or SIGTERM was received.
-pub(crate) fn is_interrupted() -> bool {
-    INTERRUPTED.load(Ordering::Relaxed)
 }
 
 /// Runs `work`, which cannot be cancelled. On an interrupt, `report` prints the results so far and
@@ -338,16 +327,6 @@ impl<B> Dispatcher<'_, '_, B> {
             }
             Err(RecvTimeoutError::Disconnected) => panic!("all threads of a sweep stopped"),
         }
-    }
-}
-
-/// Polls a condition until it holds or the time is up.
-#[cfg(unix)]
-#[expect(clippy::disallowed_methods, reason = "processes end in wall-clock time")]
-pub(crate) fn wait_until(limit: std::time::Duration, mut is_done: impl FnMut() -> bool) {
-    let start = Deadline::now();
-    while !is_done() && start.elapsed() < limit {
-        std::thread::sleep(std::time::Duration::from_millis(1));
     }
 }
 

@@ -16,22 +16,20 @@
 
 mod command;
 mod experiments;
-mod overflow;
 
 pub(crate) use command::{WatchdogArguments, on_hang, watch_command};
 pub(crate) use experiments::disable_experiments_if_requested;
 
-pub(crate) use overflow::install_handler as install_fault_handler;
-
-use super::{
-    program::is_debugging,
-    stopwatch::{Processes, Stopwatch},
-    threads::{Deadline, is_interrupted},
-};
+use super::program::is_debugging;
 use crate::{
     base::{ids::Seed, time},
     cli::exit::Code,
     engine::sim::progress::{self, Author, HANG_PREFIX, INTERNAL_HANG_PREFIX, Position, Pulse},
+    linux::support::{
+        overflow::install_fault_handler,
+        stopwatch::{Processes, Stopwatch},
+        waiting::{Deadline, is_interrupted},
+    },
     scenario::slicing::set_isolator,
 };
 use std::{
@@ -54,10 +52,6 @@ const SAMPLE_GAP_MAX: Duration = Duration::from_secs(2);
 
 /// The usual stack of a main thread, for a thread that runs the user's code in its place.
 pub(crate) const STACK_BYTES: usize = 8 << 20;
-
-/// The help for an experiment that hangs or overflows its stack.
-const EXPERIMENT_HELP: &str = "experiments call handlers in states that the run did not have; \
-                               set SPLITBRAIN_EXPERIMENTS=0 to do without them";
 
 /// Code that has not returned.
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@
 //! a pause of splitbrain uses it up. `waitpid` has no timeout, and polling it would slow down every call.
 
 use super::linux;
-use crate::cli::support::{stopwatch::Processes, threads::is_interrupted};
+use crate::linux::support::{stopwatch::Processes, waiting::is_interrupted};
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,

@@ -13,7 +13,6 @@ use super::{
 };
 use crate::{
     base::{symbol::intern, table::Set, time},
-    cli::support::program::time_limit::{Phase, length_of},
     engine::{
         api::{
             host_tracer::{HostAction, HostClocks, HostReport, HostSpec, HostStep},
@@ -32,6 +31,7 @@ use crate::{
         stalls::without_stalls,
         tcp::{from_simulated, to_simulated},
     },
+    linux::support::time_limit::{Phase, length_of},
 };
 use std::{
     path::{Path, PathBuf},
@@ -84,14 +84,14 @@ impl ClusterTracer {
             hosts.push(Host {
                 name: intern(&spec.name),
                 tracer,
-                invocation: Invocation::with_only(&tracing.command.words, &spec.variables),
+                invocation: Invocation::with_only(&tracing.command, &spec.variables),
                 is_driver: spec.is_driver,
                 timeout: tracing.timeout,
                 idle_sockets: Sockets::of(place),
                 booted_at: Duration::ZERO,
                 powered_on_at: None,
                 survived: Set::new(),
-                programs: tracing.command.words.iter().map(PathBuf::from).collect(),
+                programs: tracing.command.iter().map(PathBuf::from).collect(),
             });
         }
         Self { hosts, observations: Observations::default(), traps: None }

@@ -17,7 +17,6 @@ use super::{
 };
 use crate::{
     base::table::{Set, Table},
-    cli::support::temporary_folder::Subfolder,
     engine::{
         api::{
             prepared_folder::{Attributes, PreparedFolder},
@@ -26,6 +25,7 @@ use crate::{
         },
         storage::disk::FileTree,
     },
+    linux::support::temporary_folder::Subfolder,
 };
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use std::{

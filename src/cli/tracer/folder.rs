@@ -14,7 +14,6 @@ use crate::{
         order::Order as _,
         table::{Set, Table},
     },
-    cli::support::{file_tree, temporary_folder::remove_tree},
     engine::{
         api::tracer::{CallResult, FileCall, KernelModel},
         storage::{
@@ -23,6 +22,7 @@ use crate::{
             session::{CallError, FILE_BYTES_MAX},
         },
     },
+    linux::support::{file_tree, temporary_folder::remove_tree},
 };
 use rustix::{fs::SeekFrom, io::Errno};
 use std::{

@@ -98,7 +98,7 @@ pub(super) struct Launched {
 }
 
 /// Returns the file that a command's first word names.
-pub(super) fn find_program(word: &str) -> io::Result<PathBuf> {
+pub(crate) fn find_program(word: &str) -> io::Result<PathBuf> {
     let is_executable = |path: &PathBuf| {
         path.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
     };

@@ -9,7 +9,8 @@
 //! This makes runs equal, and keeps them apart. It confines no program.
 
 use crate::{
-    base::table::Set, cli::support::temporary_folder::remove_tree, engine::api::tracer::KernelModel,
+    base::table::Set, engine::api::tracer::KernelModel,
+    linux::support::temporary_folder::remove_tree,
 };
 use std::{
     fs, io,

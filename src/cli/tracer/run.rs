@@ -15,13 +15,6 @@ use super::{
 };
 use crate::{
     base::time,
-    cli::support::{
-        program::{
-            HostFailure,
-            time_limit::{Phase, length_of},
-        },
-        temporary_folder::TemporaryFolder,
-    },
     engine::api::program::ERROR_OUTPUT_HEADING,
     engine::{
         api::{
@@ -33,6 +26,11 @@ use crate::{
         storage::disk::FileTree,
     },
     kernel::{Kernel, clock::History},
+    linux::support::{
+        HostFailure,
+        temporary_folder::TemporaryFolder,
+        time_limit::{Phase, length_of},
+    },
 };
 use nix::{libc, sys::signal::Signal};
 use std::{io, sync::Arc, time::Duration};
@@ -150,7 +148,7 @@ impl RunTracer {
         let booted = if inherits_environment {
             self.boot(files, KernelModel::Seeded(0), limit)
         } else {
-            let invocation = Invocation::with_only(&self.tracing.command.words, &self.variables);
+            let invocation = Invocation::with_only(&self.tracing.command, &self.variables);
             self.start(&invocation, files, KernelModel::Seeded(0))
         };
         booted
@@ -194,7 +192,7 @@ impl RunTracer {
     ) -> Result<(), Halt> {
         let tracing = Arc::clone(&self.tracing);
         let invocation = tracing.invocation.get_or_init(|| {
-            let words = &tracing.command.words;
+            let words = &tracing.command;
             let trial =
                 shim::names_shim(words).then(|| Self::new(Arc::clone(&tracing), Vec::new()));
             trial
@@ -253,7 +251,7 @@ impl RunTracer {
 
     /// Runs the command's shim until it executes the program that it stands for, if it does.
     fn find_target(mut self, limit: time::Duration) -> Option<Invocation> {
-        let words = self.tracing.command.words.clone();
+        let words = self.tracing.command.clone();
         self.start(&Invocation::of(&words), &FileTree::default(), KernelModel::Seeded(0)).ok()?;
         let mut target = None;
         while target.is_none()

@@ -26,7 +26,7 @@ impl Traps {
     /// The handler must be the last one that is installed, so the watchdog's comes first.
     pub(super) fn new() -> Self {
         PREVIOUS.get_or_init(|| {
-            crate::cli::support::watchdog::install_fault_handler();
+            crate::linux::support::overflow::install_fault_handler();
             // SAFETY: zeroes are a valid `sigaction`, and both pointers are valid for the call.
             unsafe {
                 let mut action: libc::sigaction = std::mem::zeroed();

@@ -22,12 +22,7 @@ use super::{
 };
 use crate::{
     base::text::sanitize::sanitize,
-    cli::{
-        Format,
-        commands::new::Lab,
-        exit::Code,
-        support::{file_io, threads::is_interrupted},
-    },
+    cli::{Format, commands::new::Lab, exit::Code, support::file_io},
     course::{
         assess::{REFERENCE_SEED_COUNT, assess},
         audit::{audit, audit_course},
@@ -40,6 +35,7 @@ use crate::{
         roster::{self, SubmissionGrade},
         verify::{PartReport, Seeds, VerifyError, unreadable},
     },
+    linux::support::waiting::is_interrupted,
 };
 use serde_json::Value;
 use std::{

@@ -18,7 +18,7 @@ use crate::{
     blocks::program::with_fresh_child,
     cli::{
         exit::Code,
-        support::{panics::catch_panic, program::ProgramLauncher, threads::is_interrupted},
+        support::{panics::catch_panic, program::ProgramLauncher},
     },
     course::{
         grade::ExerciseGrade,
@@ -28,6 +28,7 @@ use crate::{
         roster::SubmissionGrade,
         verify::{PartOutcome, PartReport, not_graded, unreadable},
     },
+    linux::support::waiting::is_interrupted,
     scenario::registry::Registry,
     search::{
         block::PanicCatcher,

@@ -9,10 +9,7 @@
 //! directory. It is cheap for a few small files.
 
 use super::{ExerciseContext, Workspace};
-use crate::{
-    cli::{exit::Code, support::threads::INTERRUPTED},
-    course::load::Exercise,
-};
+use crate::{cli::exit::Code, course::load::Exercise, linux::support::waiting::INTERRUPTED};
 use std::{sync::atomic::Ordering, time::Duration};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

@@ -10,7 +10,6 @@ use crate::{
         support::{
             loading::LoadedScenario,
             panics::{catch_panic, culprit},
-            threads::is_interrupted,
         },
     },
     engine::{
@@ -18,6 +17,7 @@ use crate::{
         storage::tape::REPLAY_DIFFERS,
     },
     explore::world::{ModelMode, WorldModel},
+    linux::support::waiting::is_interrupted,
     search::{
         export::{ExportError, export_panic},
         verdict::is_internal_panic,

@@ -6,12 +6,10 @@
 use crate::{
     base::text::source::EditedText,
     checkers::Verdict,
-    cli::{
-        prelude::*,
-        support::{panics::catch_panic, threads::is_interrupted},
-    },
+    cli::{prelude::*, support::panics::catch_panic},
     engine::observe::trace::Recording,
     explore::scope::ScenarioScope,
+    linux::support::waiting::is_interrupted,
     scenario::{load::load, model::Expect, run::PANIC, write::Draft},
     search::{freeze::freeze, verdict::is_internal_panic},
 };

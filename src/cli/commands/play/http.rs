@@ -9,7 +9,7 @@
 //! Limits: a request body cannot be chunked. Browsers do not chunk a string.
 
 use crate::{
-    cli::support::threads::{Deadline, is_interrupted},
+    linux::support::waiting::{Deadline, is_interrupted},
     playground::{REQUEST_BYTES_MAX, error_response, too_large_message},
 };
 use std::{

@@ -16,8 +16,9 @@ use crate::{
     cli::{
         commands::run::{expectation, write_page},
         prelude::*,
-        support::{divergence::ensure_repeatable, threads::is_interrupted},
+        support::divergence::ensure_repeatable,
     },
+    linux::support::waiting::is_interrupted,
     report::{
         page::{PageOptions, page},
         story::{Faults, Length, Story, can_explain},

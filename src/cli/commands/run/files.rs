@@ -9,11 +9,9 @@
 use crate::{
     base::ids::{EventId, NodeId},
     checkers::Verdict,
-    cli::{
-        prelude::*,
-        support::{file_tree, panics::catch_panic},
-    },
+    cli::{prelude::*, support::panics::catch_panic},
     engine::{observe::trace::TraceKind, storage::disk::FileTree},
+    linux::support::file_tree,
 };
 use std::{
     io::ErrorKind,

@@ -21,9 +21,10 @@ use crate::{
             loading::{LoadedScenario, scenario_files},
             panics::catch_panic,
             shell::{set_flags, shell_path},
-            threads::{INTERRUPTED, ThreadPool, thread_count},
+            threads::{ThreadPool, thread_count},
         },
     },
+    linux::support::waiting::INTERRUPTED,
     scenario::model::Expect,
     search::{
         boundary::{Boundary, find_boundaries},

@@ -14,12 +14,12 @@ use super::{
     log::{Log, LogEvent},
 };
 use crate::{
-    cli::support::{
+    engine::sim::cancel::unwind_if_cancelled,
+    linux::support::{
         stopwatch::{Stopwatch, state_of},
         temporary_folder::{Subfolder, TemporaryFolder},
-        threads::{Deadline, wait_until},
+        waiting::{Deadline, wait_until},
     },
-    engine::sim::cancel::unwind_if_cancelled,
     sql::server::{
         Backend, Failure, FailureKind, Wait,
         wire::{self, Message, response},

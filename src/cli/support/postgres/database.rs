@@ -19,7 +19,7 @@ use super::{
     site::Site,
 };
 use crate::{
-    cli::support::temporary_folder::Subfolder,
+    linux::support::temporary_folder::Subfolder,
     sql::server::{self, Backend, DATABASE, Failure, Parameters, Reset, Role, Wait, wire::Message},
 };
 use std::sync::{Arc, Mutex, PoisonError};

@@ -5,7 +5,7 @@
 
 use super::cluster::{Received, failure};
 use crate::{
-    cli::support::stopwatch::{Processes, Stopwatch},
+    linux::support::stopwatch::{Processes, Stopwatch},
     sql::server::{
         Backend, Failure, FailureKind, Wait,
         wire::{Message, response},

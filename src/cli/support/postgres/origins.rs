@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     base::model_version::{Correction, ModelVersion},
-    cli::support::temporary_folder::Subfolder,
+    linux::support::temporary_folder::Subfolder,
     sql::server::{self, Failure},
 };
 use std::{

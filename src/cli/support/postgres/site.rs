@@ -9,7 +9,7 @@ use super::{
     cluster::{Cluster, start_failure},
 };
 use crate::{
-    cli::support::temporary_folder::{Subfolder, TemporaryFolder},
+    linux::support::temporary_folder::{Subfolder, TemporaryFolder},
     sql::server::Failure,
 };
 use std::process::Command;

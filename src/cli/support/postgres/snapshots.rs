@@ -4,7 +4,7 @@
 //! written costs only time, so no error of it stops a command.
 
 use super::{administered::Administered, cache::Key, cluster::start_failure, site::Site};
-use crate::{cli::support::temporary_folder::Subfolder, sql::server::Failure};
+use crate::{linux::support::temporary_folder::Subfolder, sql::server::Failure};
 use serde::{Deserialize, Serialize};
 use std::{fs::File, io, process::Stdio};
 

@@ -17,20 +17,19 @@
 
 #![expect(clippy::disallowed_types, reason = "children are shared with the thread that stops them")]
 
-use super::{
-    CommandLine, HostFailure, ProgramLauncher, interpreter_of, is_debugging,
-    time_limit::{Phase, Progress, TimeLimit},
-};
+use super::{CommandLine, ProgramLauncher, interpreter_of, is_debugging};
 use crate::{
     base::{text::sanitize::sanitize, time},
-    cli::support::{
-        temporary_folder::{Subfolder, TemporaryFolder},
-        threads::wait_until,
-    },
     engine::api::program::ERROR_OUTPUT_HEADING,
     engine::{
         api::program::{Connection, ExchangeError},
         sim::cancel::unwind_if_cancelled,
+    },
+    linux::support::{
+        HostFailure,
+        temporary_folder::{Subfolder, TemporaryFolder},
+        time_limit::{Phase, Progress, TimeLimit},
+        waiting::wait_until,
     },
     search::summary::shell_quote,
 };

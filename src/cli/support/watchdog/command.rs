@@ -9,12 +9,9 @@ use crate::{
     cli::{
         Environment,
         exit::Code,
-        support::{
-            panics::catch_panic,
-            program::parse_timeout,
-            threads::{Deadline, is_interrupted, is_past_text_limit},
-        },
+        support::{panics::catch_panic, program::parse_timeout, threads::is_past_text_limit},
     },
+    linux::support::waiting::{Deadline, is_interrupted},
 };
 use std::{
     sync::{

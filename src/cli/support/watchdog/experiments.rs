@@ -4,10 +4,11 @@
 //!
 //! Limits: the thread remains until the process ends, with any lock that the user's code holds.
 
-use super::{CURRENT, EXPERIMENT_HELP, STACK_BYTES, Watchdog};
+use super::{CURRENT, STACK_BYTES, Watchdog};
 use crate::{
     cli::support::{panics::catch_panic, streams::write_stderr},
     engine::sim::progress,
+    linux::support::overflow::EXPERIMENT_HELP,
     scenario::slicing::{Job, disable_experiments},
 };
 use std::{

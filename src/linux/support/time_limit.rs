@@ -5,7 +5,7 @@
 
 use crate::{
     base::time,
-    cli::support::stopwatch::{Processes, Stopwatch},
+    linux::support::stopwatch::{Processes, Stopwatch},
 };
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::Duration;
@@ -35,9 +35,9 @@ pub(crate) fn length_of(phase: Phase, timeout: Option<time::Duration>) -> time::
     }
 }
 
-pub(super) struct TimeLimit {
+pub(crate) struct TimeLimit {
     /// Once it is exceeded, the limit that was reached.
-    pub(super) length: time::Duration,
+    pub(crate) length: time::Duration,
     phase: Phase,
     /// The process group whose time counts, or `None` for the wall clock.
     group: Option<i32>,
@@ -46,7 +46,7 @@ pub(super) struct TimeLimit {
 
 impl TimeLimit {
     /// `timeout` is the value of `--program-timeout`.
-    pub(super) fn start(phase: Phase, timeout: Option<time::Duration>, group: i32) -> Self {
+    pub(crate) fn start(phase: Phase, timeout: Option<time::Duration>, group: i32) -> Self {
         Self {
             length: length_of(phase, timeout),
             phase,
@@ -60,7 +60,7 @@ impl TimeLimit {
             && u128::from(START_TIMEOUT_MIN.as_nanos()) <= self.stopwatch.slept.as_nanos()
     }
 
-    pub(super) fn is_exceeded(&mut self) -> bool {
+    pub(crate) fn is_exceeded(&mut self) -> bool {
         let length = Duration::from_nanos(self.length.as_nanos());
         match self.group {
             Some(_) if self.has_slept_through_start() => {
@@ -74,18 +74,18 @@ impl TimeLimit {
 }
 
 /// A line on the terminal, which is removed when this is dropped.
-pub(super) struct Progress {
+pub(crate) struct Progress {
     message: &'static str,
     stopwatch: Stopwatch,
     line: Option<ProgressBar>,
 }
 
 impl Progress {
-    pub(super) fn start(message: &'static str) -> Self {
+    pub(crate) fn start(message: &'static str) -> Self {
         Self { message, stopwatch: Stopwatch::start(), line: None }
     }
 
-    pub(super) fn update(&mut self) {
+    pub(crate) fn update(&mut self) {
         let elapsed = self.stopwatch.wall_time();
         if elapsed < QUIET_TIME {
             return;

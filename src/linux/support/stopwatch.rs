@@ -7,7 +7,7 @@
 //!
 //! It samples `/proc`. Without that, it counts the wall clock.
 
-use super::threads::Deadline;
+use super::waiting::Deadline;
 use std::{path::Path, time::Duration};
 
 /// Most tasks end before the first sample, and so cost none.
@@ -61,7 +61,7 @@ fn folders_in(folder: &Path) -> impl Iterator<Item = std::path::PathBuf> + use<>
 }
 
 /// Returns the state of a process as Linux names it, such as `S` for one that sleeps.
-pub(super) fn state_of(process: i32) -> Option<char> {
+pub(crate) fn state_of(process: i32) -> Option<char> {
     Status::read(&Path::new("/proc").join(process.to_string())).map(|status| status.state)
 }
 
@@ -100,18 +100,18 @@ impl Processes {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stopwatch {
+pub(crate) struct Stopwatch {
     started_at: Deadline,
     sampled_at: Deadline,
     /// That of the latest sample.
     processor_time: Option<Duration>,
-    pub(super) counted: Duration,
+    pub(crate) counted: Duration,
     /// The part of `counted` in which the processes did not use a processor either.
-    pub(super) slept: Duration,
+    pub(crate) slept: Duration,
 }
 
 impl Stopwatch {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let now = Deadline::now();
         Self {
             started_at: now,
@@ -122,12 +122,12 @@ impl Stopwatch {
         }
     }
 
-    pub(super) fn wall_time(&self) -> Duration {
+    pub(crate) fn wall_time(&self) -> Duration {
         self.started_at.elapsed()
     }
 
     /// Returns whether the processes have used up a limit. Call it several times a second.
-    pub(super) fn exceeds(&mut self, limit: Duration, processes: Processes) -> bool {
+    pub(crate) fn exceeds(&mut self, limit: Duration, processes: Processes) -> bool {
         let interval = self.sampled_at.elapsed();
         if interval < SAMPLE_INTERVAL {
             return false;

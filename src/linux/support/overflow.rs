@@ -7,19 +7,21 @@
 //!
 //! Limits: only on Unix. The process aborts, so no report is written.
 
+/// The help for an experiment that hangs or overflows its stack.
+pub(crate) const EXPERIMENT_HELP: &str = "experiments call handlers in states that the run did not have; \
+                               set SPLITBRAIN_EXPERIMENTS=0 to do without them";
+
 #[cfg(unix)]
-pub(crate) use unix::install_handler;
+pub(crate) use unix::install_fault_handler;
 
 #[cfg(not(unix))]
-pub(crate) fn install_handler() {}
+pub(crate) fn install_fault_handler() {}
 
 #[cfg(unix)]
 #[expect(unsafe_code, reason = "no safe API runs a signal handler on the alternate stack")]
 mod unix {
-    use crate::{
-        cli::support::watchdog::EXPERIMENT_HELP,
-        engine::sim::progress::{Place, Pulse, current_pulse},
-    };
+    use super::EXPERIMENT_HELP;
+    use crate::engine::sim::progress::{Place, Pulse, current_pulse};
     use std::{
         ffi::c_int,
         io::{Cursor, Write},
@@ -33,7 +35,7 @@ mod unix {
     /// The previous action for each of [`SIGNALS`].
     static PREVIOUS: OnceLock<[libc::sigaction; 2]> = OnceLock::new();
 
-    pub(crate) fn install_handler() {
+    pub(crate) fn install_fault_handler() {
         PREVIOUS.get_or_init(|| {
             // SAFETY: zeroes are a valid `sigaction`, and both pointers are valid for the call.
             SIGNALS.map(|signal| unsafe {

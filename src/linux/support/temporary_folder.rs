@@ -9,7 +9,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the threads of a sweep share the folder")]
 
-use super::threads::wait_until;
+use super::waiting::wait_until;
 use std::{
     fs::{DirBuilder, Permissions},
     io::{self, PipeWriter},
