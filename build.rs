@@ -36,7 +36,7 @@ const FOLDERS: [(&str, &str); 9] = [
     (SDK, "sdk.rs"),
     (PLUGIN, "plugin.rs"),
     (TEMPLATES, "templates.rs"),
-    ("src/playground/page", "playground.rs"),
+    ("src/teaching/playground/page", "playground.rs"),
     ("src/report/architecture", "architecture.rs"),
     (REPORT, "report.rs"),
 ];

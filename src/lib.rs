@@ -100,62 +100,40 @@
 #[cfg(test)]
 extern crate self as splitbrain;
 
+// The public API.
+#[cfg(not(target_family = "wasm"))]
+pub mod cli;
 pub mod prelude;
+#[cfg(not(target_family = "wasm"))]
+pub mod testing;
 
+/// The playground's back end, for a page that embeds the simulator.
+pub mod playground {
+    pub use crate::teaching::playground::respond;
+}
+
+// The internals. Most are reachable because the integration tests import them, and the macros expand
+// to paths in them. They can change in any release.
 #[doc(hidden)]
 pub mod base;
 #[doc(hidden)]
-pub mod engine;
-#[cfg(any(test, all(target_os = "linux", target_arch = "x86_64")))]
-#[cfg_attr(
-    not(all(target_os = "linux", target_arch = "x86_64")),
-    allow(dead_code, reason = "only Linux on x86-64 has a tracer")
-)]
-mod kernel;
-#[cfg(not(target_family = "wasm"))]
-mod linux;
-mod sql;
-
-mod blueprint;
-mod logs;
-#[doc(hidden)]
-pub mod trackers;
-#[doc(hidden)]
-pub mod vocabulary;
-
-#[doc(hidden)]
-pub mod blocks;
-#[doc(hidden)]
 pub mod checkers;
 #[doc(hidden)]
+pub mod engine;
+#[cfg(not(target_family = "wasm"))]
+mod linux;
+#[doc(hidden)]
 pub mod protocols;
-mod system;
-#[doc(hidden)]
-pub mod workload;
-
-#[doc(hidden)]
-pub mod scenario;
-
-#[doc(hidden)]
-pub mod explore;
-#[doc(hidden)]
-pub mod search;
-
-mod causality;
 #[doc(hidden)]
 pub mod report;
 #[doc(hidden)]
-pub mod study;
-
+pub mod scenario;
 #[doc(hidden)]
-pub mod course;
-
-mod diagnosis;
-mod editor;
-mod manual;
-pub mod playground;
-
-#[cfg(not(target_family = "wasm"))]
-pub mod cli;
-#[cfg(not(target_family = "wasm"))]
-pub mod testing;
+pub mod search;
+mod sql;
+#[doc(hidden)]
+pub mod study;
+#[doc(hidden)]
+pub mod teaching;
+#[doc(hidden)]
+pub mod vocabulary;

@@ -70,8 +70,10 @@ pub use crate::{
         sim::runner::{Catalog, RunSummary, StopReason},
         storage::disk::FileName,
     },
-    protocols::key_value::{EngineResult, KeyValue, KeyValueEngine},
+    protocols::{
+        key_value::{EngineResult, KeyValue, KeyValueEngine},
+        workload::{BuildWorkload, WorkloadEntry},
+    },
     scenario::registry::Registry,
     settings, steps, words,
-    workload::{BuildWorkload, WorkloadEntry},
 };

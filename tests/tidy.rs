@@ -31,8 +31,7 @@ mod walks;
 
 use source::{Source, line_of, word_offsets};
 use tree::{
-    all_rust, checks, modules, named_protocols, non_generated_files, read, scenarios,
-    src_without_cli,
+    all_rust, checks, modules, named_protocols, non_generated_files, pure_src, read, scenarios,
 };
 
 /// Modules in which a float could make two machines disagree.
@@ -86,18 +85,18 @@ fn library_code_has_no_unwrap_todo_or_print() {
     let prints = ["print!", "println!", "eprint!", "eprintln!"];
     let undone = [".unwrap()", "todo!", "unimplemented!", "dbg!"];
     let words = [prints, undone].concat();
-    forbid("only the command line prints, and an expect says why", &src_without_cli(), &words);
+    forbid("only the command line prints, and an expect says why", &pure_src(), &words);
 }
 
 #[test]
 fn library_code_uses_no_hash_maps_wall_clocks_threads_or_environment() {
     let words = ["HashMap", "HashSet", "Instant", "SystemTime", "thread::", "std::env"];
-    let mut sources = src_without_cli();
+    let mut sources = pure_src();
     for source in &mut sources {
         // It depends only on the code that runs.
         source.production = source.production.replace("thread::panicking", "panicking");
     }
-    forbid("nondeterministic APIs are allowed only in cli", &sources, &words);
+    forbid("nondeterministic APIs are allowed only in cli and the tracer", &sources, &words);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-// The page's connection to the WebAssembly module. It replaces src/playground/page/backend.js in the
+// The page's connection to the WebAssembly module. It replaces src/teaching/playground/page/backend.js in the
 // static build.
 //
 //   request ──▶ an idle worker, or a new one ──response──▶ idle again

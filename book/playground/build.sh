@@ -42,7 +42,7 @@ MDBOOK_OUTPUT__HTML__ADDITIONAL_JS='["playground/links.js"]' mdbook build book -
 
 play=$site/play
 mkdir -p "$play/report"
-cp -R src/playground/page/. "$play"
+cp -R src/teaching/playground/page/. "$play"
 cp book/playground/{backend,module,worker}.js "$play"
 trim=$TARGET_DIR/trim
 rustc --edition 2024 -O book/playground/trim.rs -o "$trim"

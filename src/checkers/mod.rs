@@ -32,6 +32,8 @@ pub mod support;
 mod transactions;
 
 pub mod history;
+pub(crate) mod logs;
+pub mod trackers;
 
 use messaging::idempotency::CLIENT_VISIBLE_PROPERTIES;
 pub(crate) use replication::raft_safety::STATE_MACHINE_SAFETY;

@@ -20,8 +20,6 @@ mod prelude;
 mod commands;
 mod support;
 pub(crate) mod test_sweep;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod tracer;
 
 #[doc(hidden)]
 pub mod exit;

@@ -26,7 +26,6 @@ use crate::{
             plural::plural,
         },
     },
-    blueprint::coverage::ModelCoverage,
     cli::{prelude::*, support::schema_files},
     linux::support::waiting::INTERRUPTED,
     report::{
@@ -49,6 +48,7 @@ use crate::{
         sweep_stats::{FailureSummary, NONDETERMINISM},
         verdict::{SweepVerdict, verdict},
     },
+    vocabulary::blueprint::coverage::ModelCoverage,
 };
 use std::{
     fmt,

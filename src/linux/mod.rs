@@ -7,4 +7,12 @@
 //!
 //! `kernel` is pure. `tracer` and `support` use real processes, files and the wall clock, as `cli` does.
 
+#[cfg(any(test, all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    allow(dead_code, reason = "only Linux on x86-64 has a tracer")
+)]
+mod kernel;
 pub(crate) mod support;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub(crate) mod tracer;

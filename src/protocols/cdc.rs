@@ -47,13 +47,15 @@
 
 use crate::{
     base::{debug_text::debug_text, ids::TxnId, settings::Described as _},
-    blocks::{
-        broker::{self, Broker, Partition, Position, Producer, PublishAck},
-        database::{self, Version},
-    },
     embed,
     engine::api::{context, protocol::Protocol},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            broker::{self, Broker, Partition, Position, Producer, PublishAck},
+            database::{self, Version},
+        },
+        prelude::*,
+    },
     vocabulary::events,
 };
 use connector::NOTATION;

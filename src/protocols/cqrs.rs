@@ -35,10 +35,6 @@ use crate::{
         table::Table,
         time::Time,
     },
-    blocks::{
-        bank_account::{Event, State},
-        event_log::{EventLog, StoredEvent},
-    },
     engine::{
         api::{
             context,
@@ -52,6 +48,10 @@ use crate::{
             operations::Operation,
             request_kinds::RequestKind,
         },
+    },
+    protocols::blocks::{
+        bank_account::{Event, State},
+        event_log::{EventLog, StoredEvent},
     },
     vocabulary::{
         events,

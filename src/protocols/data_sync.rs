@@ -34,13 +34,15 @@
 
 use crate::{
     base::settings::Described as _,
-    blocks::{
-        broker::{self, Broker, Position, Producer, PublishAck},
-        database::{self, Version},
-    },
     embed,
     engine::api::{context, protocol::Protocol},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            broker::{self, Broker, Position, Producer, PublishAck},
+            database::{self, Version},
+        },
+        prelude::*,
+    },
     vocabulary::events,
 };
 use owner::Owner;
@@ -256,7 +258,7 @@ impl Protocol for DataSync {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
-        use crate::blocks::broker::Message::{Assigned, Batch, Published};
+        use crate::protocols::blocks::broker::Message::{Assigned, Batch, Published};
         match (self, message) {
             (Self::Owner(owner), Message::Ask(cursor)) => owner.on_fetch(from, cursor, ctx),
             (Self::Owner(owner), Message::Broker(Published { partition, sequence })) => {

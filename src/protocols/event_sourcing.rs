@@ -28,15 +28,17 @@
 
 use crate::{
     base::{settings::Described as _, text::plural::plural},
-    blocks::{
-        bank_account::{Event, Kind, State},
-        event_log::{EventLog, StoredEvent},
-    },
     engine::{
         api::{context, protocol::Protocol},
         events::custom::{CustomType as _, CustomTypeInfo},
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            bank_account::{Event, Kind, State},
+            event_log::{EventLog, StoredEvent},
+        },
+        prelude::*,
+    },
     vocabulary::{
         events,
         patterns::{
@@ -462,7 +464,7 @@ fn event_fact(stored: &StoredEvent<Event>) -> Happened {
         Kind::Sent { .. } | Kind::Received | Kind::TookBack => handler::transfer_id(command),
         _ => 0,
     };
-    let adds = crate::blocks::bank_account::specification::expected_change(event);
+    let adds = crate::protocols::blocks::bank_account::specification::expected_change(event);
     Happened { stream, version, command, adds, transfer }
 }
 

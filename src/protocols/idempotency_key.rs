@@ -46,13 +46,15 @@
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _},
-    blocks::{
-        database::{self, Version},
-        rpc::{self, Caller, CompletedCall, Steps},
-    },
     embed,
     engine::api::{context, protocol::Protocol},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            database::{self, Version},
+            rpc::{self, Caller, CompletedCall, Steps},
+        },
+        prelude::*,
+    },
     steps,
     vocabulary::events,
 };
@@ -353,7 +355,7 @@ impl Protocol for IdempotencyKey {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
-        use crate::blocks::rpc::Message::{Request, Response};
+        use crate::protocols::blocks::rpc::Message::{Request, Response};
         match (self, message) {
             (Self::Server(server), Message::Front(Request { id, body })) => {
                 server.on_request(RequestContext { front: from, call: id, charge: body }, ctx);

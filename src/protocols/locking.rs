@@ -41,7 +41,6 @@ use crate::{
         ids::TxnId,
         settings::Described as _,
     },
-    blocks::database::{Locks, Mode},
     engine::{
         api::{context, protocol::Protocol},
         events::{
@@ -49,7 +48,10 @@ use crate::{
             facts::Decision,
         },
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::database::{Locks, Mode},
+        prelude::*,
+    },
     vocabulary::{events, patterns::Saw},
 };
 use serde::{Deserialize, Serialize};

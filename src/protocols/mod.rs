@@ -13,53 +13,40 @@ mod prelude;
 
 use crate::engine::sim::runner::{FactoryOf, ProtocolFactory};
 
-pub mod two_phase_commit;
-
-pub mod relay;
-
-pub mod saga_orchestration;
-
-pub mod saga_choreography;
-
-pub mod outbox;
-
-pub mod cdc;
-
-pub mod data_sync;
-
-pub mod idempotency_key;
-
+// The core protocols.
 pub mod quorum;
-
-pub mod multi_master;
-
-pub mod soft_delete;
-
-pub mod migration;
-
+pub mod saga_choreography;
+pub mod saga_orchestration;
+pub mod two_phase_commit;
 pub mod wal;
 
-pub mod primary_replica;
-
-pub mod locking;
-
-pub mod event_sourcing;
-
+// Further patterns.
 pub mod backup_restore;
-
-pub mod services;
-
-pub mod retry_storm;
-
+pub mod cdc;
 pub mod cqrs;
-
-pub mod key_value;
-
+pub mod data_sync;
+pub mod event_sourcing;
+pub mod idempotency_key;
+pub mod locking;
+pub mod migration;
+pub mod multi_master;
+pub mod outbox;
+pub mod primary_replica;
 mod raft;
+pub mod relay;
+pub mod retry_storm;
+pub mod services;
+pub mod soft_delete;
 
+// Hosts of a user's code or architecture.
+pub mod key_value;
 mod process;
-
 mod servers;
+pub(crate) mod system;
+
+// Components that protocols embed, and the generators of requests.
+pub mod blocks;
+pub mod workload;
 
 /// The protocol that runs a user's program. It is not in [`all`], whose protocols run by themselves.
 pub(crate) const PROCESS: &dyn ProtocolFactory = &FactoryOf::<process::Process>::new();
@@ -94,6 +81,6 @@ pub fn all() -> Vec<Box<dyn ProtocolFactory>> {
         Box::new(FactoryOf::<retry_storm::RetryStorm>::new()),
         Box::new(FactoryOf::<cqrs::Cqrs>::new()),
         Box::new(FactoryOf::<raft::Raft>::new()),
-        Box::new(FactoryOf::<crate::system::System>::new()),
+        Box::new(FactoryOf::<system::System>::new()),
     ]
 }

@@ -46,7 +46,6 @@
 
 use crate::{
     base::{debug_text::debug_text, digest::digest, ids::ClientId, settings::Described as _},
-    blocks::version_vector::{Tag, VersionVector, writer},
     engine::{
         api::{
             context::{self, Delay},
@@ -57,7 +56,10 @@ use crate::{
             facts::{ComesOf, Placement},
         },
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::version_vector::{Tag, VersionVector, writer},
+        prelude::*,
+    },
     vocabulary::events,
 };
 use rows::{AppliedRequest, HybridTimestamp, MergeRule, Row, Version, VersionValue};

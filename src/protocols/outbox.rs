@@ -47,19 +47,21 @@
 
 use crate::{
     base::{debug_text::debug_text, ids::TxnId, settings::Described as _},
-    blocks::{
-        broker::{
-            self, Batch, Broker, Consumer, Delivery, Partition, Position, Producer, PublishAck,
-        },
-        database::{self, Change, Database, Retention, TransactionState},
-        dedup_cache::DedupCache,
-    },
     embed,
     engine::api::{
         context::{self, Delay},
         protocol::Protocol,
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            broker::{
+                self, Batch, Broker, Consumer, Delivery, Partition, Position, Producer, PublishAck,
+            },
+            database::{self, Change, Database, Retention, TransactionState},
+            dedup_cache::DedupCache,
+        },
+        prelude::*,
+    },
     vocabulary::events,
 };
 use serde::{Deserialize, Serialize};
@@ -339,7 +341,7 @@ impl Protocol for Outbox {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
-        use crate::blocks::broker::Message::{Assigned, Batch, Published};
+        use crate::protocols::blocks::broker::Message::{Assigned, Batch, Published};
         match (self, message) {
             (Self::Service(service), Message::ReadOutbox { after }) => {
                 service.on_read(from, after, ctx);

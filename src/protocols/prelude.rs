@@ -14,7 +14,6 @@ pub(super) use crate::{
         table::Table,
         time::{Duration, Time},
     },
-    blocks::rpc::CallId,
     engine::{
         api::{
             declarations::Declarations,
@@ -28,4 +27,5 @@ pub(super) use crate::{
         },
         observe::work::{Expired, Work},
     },
+    protocols::blocks::rpc::CallId,
 };

@@ -22,13 +22,15 @@ mod settings;
 
 use crate::{
     base::settings::Described as _,
-    blocks::program::{Call, Instance, json::quote},
     engine::api::{
         context,
         declarations::LoadContext,
         protocol::{self, Protocol, StepInfo},
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::program::{Call, Instance, json::quote},
+        prelude::*,
+    },
 };
 use payload::{Message, Record, Timer};
 use serde::Serialize;

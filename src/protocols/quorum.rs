@@ -409,7 +409,7 @@ impl Quorum {
     /// Tags a write with the coordinator's next counter and replicates it with all local siblings.
     /// A replica that sees counter n has thus also seen n − 1, or a version that supersedes it.
     fn write_with_siblings(&mut self, op: OpId, key: u32, value: i64, ctx: &mut Ctx<'_>) {
-        let me = crate::blocks::version_vector::writer(ctx);
+        let me = crate::protocols::blocks::version_vector::writer(ctx);
         let past = self.client_contexts.get(&(ctx.asked_by(op), key)).cloned().unwrap_or_default();
         let mut versions = self.local_versions(key);
         let tag = Tag { time: versions.counter(me) + 1, writer: me };

@@ -31,10 +31,12 @@ mod guarantees;
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _, table::Set},
-    blocks::toy_broker::{self, Broker},
     embed,
     engine::api::{context, protocol::Protocol},
-    protocols::prelude::*,
+    protocols::{
+        blocks::toy_broker::{self, Broker},
+        prelude::*,
+    },
     steps,
     vocabulary::events,
 };
@@ -202,7 +204,7 @@ impl Protocol for Relay {
     }
 
     fn on_message(&mut self, from: NodeId, Message::Broker(message): Message, ctx: &mut Ctx<'_>) {
-        use crate::blocks::toy_broker::Message::{Batch, Fetch, Publish, Published};
+        use crate::protocols::blocks::toy_broker::Message::{Batch, Fetch, Publish, Published};
         match (self, message) {
             (Self::Producer(producer), Published(id)) => producer.on_published(id, ctx),
             (Self::Broker(broker), message) => {

@@ -32,7 +32,6 @@
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _, text::plural::plural},
-    blocks::rpc::{self, Budget, CallOutcome, Caller, CompletedCall, Steps},
     embed,
     engine::{
         api::{
@@ -42,7 +41,10 @@ use crate::{
         },
         events::custom::{CustomType as _, CustomTypeInfo},
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::rpc::{self, Budget, CallOutcome, Caller, CompletedCall, Steps},
+        prelude::*,
+    },
     steps,
     vocabulary::{events, patterns::Arrived},
 };
@@ -171,7 +173,7 @@ impl Protocol for RetryStorm {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
-        use crate::blocks::rpc::Message::{Request, Response};
+        use crate::protocols::blocks::rpc::Message::{Request, Response};
         match (self, message) {
             (Self::Middle(gateway), Request { id, body }) => {
                 gateway.forward(body, Requester::Call(from, id), ctx);

@@ -43,10 +43,6 @@
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _, table::DenseMap},
-    blocks::broker::{
-        self, Batch, Broker, Consumer, Delivery, Notation, Partition, Position, Producer,
-        PublishAck, TopicId,
-    },
     embed,
     engine::{
         api::{
@@ -56,7 +52,13 @@ use crate::{
         },
         events::facts::{SagaOutcome, StepKind},
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::broker::{
+            self, Batch, Broker, Consumer, Delivery, Notation, Partition, Position, Producer,
+            PublishAck, TopicId,
+        },
+        prelude::*,
+    },
     vocabulary::{
         events,
         orders::{CANCEL_ORDER_REQUEST, OrderRequest, PLACE_ORDER_REQUEST},
@@ -296,7 +298,7 @@ impl Protocol for SagaChoreography {
     }
 
     fn on_message(&mut self, from: NodeId, Message::Broker(message): Message, ctx: &mut Ctx<'_>) {
-        use crate::blocks::broker::Message::{
+        use crate::protocols::blocks::broker::Message::{
             Ack, Assigned, Batch, Failed, Poll, Publish, Published,
         };
         match (self, message) {

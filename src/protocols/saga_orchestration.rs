@@ -39,10 +39,6 @@
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _},
-    blocks::{
-        database::{self, Database, Retention},
-        rpc::{self, Caller},
-    },
     embed,
     engine::{
         api::{
@@ -52,7 +48,13 @@ use crate::{
         },
         events::facts::{SagaOutcome, StepKind},
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            database::{self, Database, Retention},
+            rpc::{self, Caller},
+        },
+        prelude::*,
+    },
     vocabulary::{
         events,
         orders::{CANCEL_ORDER_REQUEST, DECIDE_ORDER_REQUEST, OrderRequest, PLACE_ORDER_REQUEST},

@@ -22,7 +22,6 @@
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _, text::plural::plural},
-    blocks::rpc,
     embed,
     engine::{
         api::{
@@ -31,7 +30,7 @@ use crate::{
         },
         events::custom::{CustomType as _, CustomTypeInfo},
     },
-    protocols::prelude::*,
+    protocols::{blocks::rpc, prelude::*},
     steps,
     vocabulary::{
         events,

@@ -43,7 +43,6 @@
 
 use crate::{
     base::{debug_text::debug_text, ids::Lsn, model_version::Correction, settings::Described as _},
-    blocks::journal::{self, Journal},
     engine::{
         api::{
             card::{Card, CardContext},
@@ -54,7 +53,10 @@ use crate::{
         observe::work::Work,
         storage::disk::FileName,
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::journal::{self, Journal},
+        prelude::*,
+    },
     vocabulary::events,
 };
 use pages::{Change, Page};

@@ -80,8 +80,8 @@ use crate::{
         table::Set,
         time::{Duration, Time},
     },
-    causality::spans::RunSpans,
     engine::events::operations::{HistoryEntry, OpOutcome},
+    report::causality::spans::RunSpans,
     scenario::{plan::Plan, run::Run},
 };
 use frame::{

@@ -10,14 +10,14 @@
 
 use crate::{
     checkers::{
+        logs::{
+            application::layout::{END_FIELDS, NAME_FIELDS, RUN_ENDED},
+            records::TIME_FIELDS,
+        },
         rules::{Events as _, Recorder, Value, faults_end},
         support::verdicts::FaultStatus,
     },
     engine::sim::runner::StopReason,
-    logs::{
-        application::layout::{END_FIELDS, NAME_FIELDS, RUN_ENDED},
-        records::TIME_FIELDS,
-    },
     scenario::run::Run,
 };
 use serde_json::Value as Json;

@@ -14,6 +14,11 @@
 //! is written as its `Own` numbers.
 
 use crate::{
+    checkers::logs::nodes::{
+        FORMAT,
+        payload::{ENGINE_TYPES, NamedOrder},
+        schema::{json_object, write_types},
+    },
     engine::{
         events::{
             custom::{FactDecoder, ValueRole, is_custom},
@@ -24,11 +29,6 @@ use crate::{
             signal::Signal,
         },
         sim::runner::{Catalog, StopReason},
-    },
-    logs::nodes::{
-        FORMAT,
-        payload::{ENGINE_TYPES, NamedOrder},
-        schema::{json_object, write_types},
     },
     report::prelude::*,
     vocabulary::orders::{OrderRequest, format_order},

@@ -15,11 +15,13 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
-    blueprint::events::EventKind,
-    causality::spans::{Downtime, InDoubt, TimeSpan, simulated_until},
     checkers::CheckResult,
     engine::events::{custom::FactDecoder, named::NamedEvent},
-    report::prelude::*,
+    report::{
+        causality::spans::{Downtime, InDoubt, TimeSpan, simulated_until},
+        prelude::*,
+    },
+    vocabulary::blueprint::events::EventKind,
 };
 use std::cell::LazyCell;
 

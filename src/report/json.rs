@@ -14,11 +14,12 @@ use super::{
     story::{Faults, Story, can_explain, step_lines},
 };
 use crate::{
-    causality::protocol::Method,
-    causality::spans::simulated_until,
     checkers::CheckResult,
     engine::observe::{counters::MessageCounts, trace::ENGINE_EPOCH},
-    report::prelude::*,
+    report::{
+        causality::{protocol::Method, spans::simulated_until},
+        prelude::*,
+    },
     scenario::{accounting::Account, run::RuleReport},
 };
 use serde::Serialize;

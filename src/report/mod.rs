@@ -55,6 +55,8 @@ pub mod facts;
 
 pub(crate) mod events;
 
+pub(crate) mod causality;
+pub(crate) mod diagnosis;
 pub(crate) mod story;
 
 pub(crate) mod panic;

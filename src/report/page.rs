@@ -198,7 +198,7 @@ impl<'a> RunMetadata<'a> {
             hash: format!("{:032x}", run.hash),
             epoch: ENGINE_EPOCH,
             command: &options.command,
-            end: crate::causality::spans::simulated_until(run).as_nanos(),
+            end: crate::report::causality::spans::simulated_until(run).as_nanos(),
             total: run.entries.len(),
             nodes: run.catalog.nodes.len(),
         }

@@ -10,13 +10,13 @@ pub(super) use crate::{
         table::{Set, Table},
         time::{Duration, Time},
     },
-    causality::spans::RunSpans,
     checkers::Verdict,
     engine::{
         events::{operations::HistoryEntry, signal::SignalKind},
         observe::trace::{TraceEntry, TraceKind},
     },
     report::{
+        causality::spans::RunSpans,
         event_format::EventFormatter,
         story::{Step, StepKind},
         svg::SvgWriter,

@@ -24,7 +24,6 @@ use super::{
     text::{clip, display_width, pad, plural, sanitize, wrap_clipped},
 };
 use crate::{
-    causality::spans::simulated_until,
     checkers::{CheckResult, Citation, Witness},
     engine::{
         api::protocol::StepInfo,
@@ -32,7 +31,7 @@ use crate::{
         observe::trace::ENGINE_EPOCH,
         sim::runner::{DOWN_REASON, StopReason},
     },
-    report::prelude::*,
+    report::{causality::spans::simulated_until, prelude::*},
     scenario::{
         accounting::{Account, NotApplicable, OmittedStep},
         run::RuleReport,

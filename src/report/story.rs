@@ -62,19 +62,21 @@ use super::{
 };
 use crate::{
     base::{ids::Seed, symbol::Symbol},
-    causality::{
-        self,
-        graph::Slice,
-        protocol::{Method, ProtocolGraph},
-        system::{
-            SystemGraph,
-            activity::{Activity, role_of},
-            raised,
-        },
-    },
     checkers::{CheckResult, Witness},
     engine::observe::trace::Recording,
-    report::prelude::*,
+    report::{
+        causality::{
+            self,
+            graph::Slice,
+            protocol::{Method, ProtocolGraph},
+            system::{
+                SystemGraph,
+                activity::{Activity, role_of},
+                raised,
+            },
+        },
+        prelude::*,
+    },
     scenario::slicing::Unsliced,
 };
 use events::Wording;

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     base::{assets::REPORT, order::Order as _, text::plural::plural},
-    blueprint::coverage::ModelCoverage,
+    vocabulary::blueprint::coverage::ModelCoverage,
 };
 use std::fmt::Write as _;
 

@@ -20,9 +20,11 @@ use super::{
     text::{clip, display_width, format_duration, format_instant, pad},
 };
 use crate::{
-    causality::spans::{Lifeline, LifelineStatus, median_gap},
     engine::network::Endpoint,
-    report::prelude::*,
+    report::{
+        causality::spans::{Lifeline, LifelineStatus, median_gap},
+        prelude::*,
+    },
 };
 use std::{collections::BTreeSet, fmt::Write as _};
 

@@ -52,14 +52,16 @@ use crate::{
         ids::ClientId,
         text::{line_index::LineIndex, plural::plural},
     },
-    blocks::traced::TracedProgram,
-    blueprint::coverage::{ModelCoverage, findings::ModelFinding, situations::Situations},
     engine::{
         clients::{RequestStream, StoppedClient},
         observe::outline::NO_TEXT,
         sim::runner::{RunSummary, Simulation, StopReason},
     },
+    protocols::blocks::traced::TracedProgram,
     scenario::prelude::*,
+    vocabulary::blueprint::coverage::{
+        ModelCoverage, findings::ModelFinding, situations::Situations,
+    },
 };
 use serde::{Serialize, Serializer};
 

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     base::digest::{digest, digest_after},
-    workload::requests::ScriptedRequest,
+    protocols::workload::requests::ScriptedRequest,
 };
 
 /// A scenario variant generated during a search. Its text omits the client requests and the script.

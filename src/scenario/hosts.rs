@@ -13,11 +13,11 @@ use super::{
     resolve::Resolver,
 };
 use crate::{
-    blocks::rpc::Backoff,
     checkers::services::cluster,
     engine::faults::{
         CrashPoint, EventFilter, FaultCondition, FaultRule, TriggerEvent, last::LastAtStep,
     },
+    protocols::blocks::rpc::Backoff,
     scenario::prelude::*,
 };
 

@@ -45,7 +45,6 @@ use crate::{
             suggestion,
         },
     },
-    blocks::rpc::{Backoff, Settings},
     checkers::{
         self, CheckEntry,
         rules::{self, stands_for},
@@ -62,8 +61,11 @@ use crate::{
         network::{Endpoint, Link, latency::LatencyModel},
         sim::{runner::ConfiguredProtocol, setup::ServiceModel},
     },
+    protocols::{
+        blocks::rpc::{Backoff, Settings},
+        workload::requests,
+    },
     scenario::prelude::*,
-    workload::requests,
 };
 use std::sync::{Arc, OnceLock};
 

@@ -3,7 +3,7 @@
 //! The rest of the scenario is still validated, except for the names that only the program knows.
 
 use super::load::LoadError;
-use crate::{blueprint::tables::UNDECLARED, scenario::prelude::*};
+use crate::{scenario::prelude::*, vocabulary::blueprint::tables::UNDECLARED};
 
 const MESSAGE: &str = "this scenario runs your own code, and no program is given";
 

@@ -27,7 +27,6 @@ use crate::{
         text::source::SyntaxKind,
         time::serialize_as_text,
     },
-    blocks::rpc::Retry,
     engine::{
         clients::retry_policy::ServerSelection,
         faults::Swarm,
@@ -35,6 +34,7 @@ use crate::{
         sim::setup::{HandlerConcurrency, TieBreak},
         storage::device::FailedSync,
     },
+    protocols::blocks::rpc::Retry,
     scenario::prelude::*,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::IgnoredAny};

@@ -16,8 +16,6 @@ use super::{
 };
 use crate::{
     base::{ids::EventId, text::decode::decode_named},
-    blocks::traced::TracedProgram,
-    blueprint::server::independently,
     checkers::{
         CheckEntry, EndOfRun, PropertyInfo, UnmetObligations, selection, serial,
         services::cluster,
@@ -37,7 +35,9 @@ use crate::{
             world::SignalSink,
         },
     },
+    protocols::blocks::traced::TracedProgram,
     scenario::prelude::*,
+    vocabulary::blueprint::server::independently,
 };
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},

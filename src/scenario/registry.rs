@@ -11,15 +11,17 @@
 
 use crate::{
     base::text::{decode::decode_named, diagnostic::suggest},
-    blueprint::server::{Server, ServerRequest},
     checkers::{self, CheckEntry},
     engine::{
         api::{declarations::Attachment, program::Launcher, protocol::Protocol},
         sim::runner::{FactoryOf, ProtocolFactory},
     },
-    protocols,
+    protocols::{
+        self,
+        workload::{self, WorkloadEntry},
+    },
     scenario::prelude::*,
-    workload::{self, WorkloadEntry},
+    vocabulary::blueprint::server::{Server, ServerRequest},
 };
 use std::sync::Arc;
 

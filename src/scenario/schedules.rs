@@ -9,10 +9,6 @@
 use super::{load::Override, plan::Plan};
 use crate::{
     base::{table::Table, text::source::SyntaxKind},
-    blueprint::{
-        schedule::{Schedule, SerialOrder},
-        server::independently,
-    },
     checkers::serial::{Outcome, References, orders, placements},
     engine::{
         api::{
@@ -24,8 +20,12 @@ use crate::{
         observe::trace::Recording,
         sim::world::SignalSink,
     },
+    protocols::workload::requests::{self, ScriptedRequest},
     scenario::prelude::*,
-    workload::requests::{self, ScriptedRequest},
+    vocabulary::blueprint::{
+        schedule::{Schedule, SerialOrder},
+        server::independently,
+    },
 };
 use std::{
     any::Any,

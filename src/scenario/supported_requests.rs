@@ -58,7 +58,7 @@ pub(super) fn workloads_for(
 ) -> Vec<&'static str> {
     let supported = protocol.requests();
     let is_supported = |issued: &RequestKind| supported.iter().any(|known| known.is(*issued));
-    let fits = |entry: &&crate::workload::WorkloadEntry| {
+    let fits = |entry: &&crate::protocols::workload::WorkloadEntry| {
         let is_usual = protocol.example().workload.split('(').next() == Some(entry.name);
         let mut issued = default_requests(entry);
         if issued.is_empty() {
@@ -74,18 +74,21 @@ pub(super) fn workloads_for(
 
 /// Returns the quoted names of the workloads that issue `request` with their default settings.
 pub(crate) fn workloads_issuing(registry: &Registry, request: &str) -> Vec<String> {
-    let issues = |entry: &&crate::workload::WorkloadEntry| {
+    let issues = |entry: &&crate::protocols::workload::WorkloadEntry| {
         default_requests(entry).iter().any(|kind| kind.name() == request)
     };
     registry.workloads().iter().filter(issues).map(|entry| format!("`{}`", entry.name)).collect()
 }
 
 /// Returns a workload's request kinds with default settings. Empty if it has required settings.
-fn default_requests(entry: &crate::workload::WorkloadEntry) -> Vec<RequestKind> {
+fn default_requests(entry: &crate::protocols::workload::WorkloadEntry) -> Vec<RequestKind> {
     requests_with(entry, "")
 }
 
-fn requests_with(entry: &crate::workload::WorkloadEntry, settings: &str) -> Vec<RequestKind> {
+fn requests_with(
+    entry: &crate::protocols::workload::WorkloadEntry,
+    settings: &str,
+) -> Vec<RequestKind> {
     let text = format!("{}({settings})", entry.name);
     let built = SyntaxTree::parse(&text).ok().and_then(|tree| {
         let named = decode_named(&text, &tree.root).ok()?;

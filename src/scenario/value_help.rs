@@ -40,8 +40,8 @@ use crate::{
     },
     checkers,
     engine::sim::runner::ProtocolFactory,
+    protocols::workload,
     scenario::prelude::*,
-    workload,
 };
 use elsewhere::{Match, UnknownField};
 use examples::variant_example;

@@ -44,7 +44,7 @@ use serde::Serialize;
 use std::fmt::Write;
 
 /// A scripted client request.
-pub use crate::workload::requests::ScriptedRequest;
+pub use crate::protocols::workload::requests::ScriptedRequest;
 
 /// An editable scenario without randomness, which can be written to a file.
 #[derive(Clone, Debug)]

@@ -29,9 +29,6 @@ use super::{
     verdict::is_checker_panic,
 };
 use crate::{
-    blocks::program::with_fresh_child,
-    blocks::traced::TracedProgram,
-    blueprint::server::with_fresh_copies,
     checkers::services::cluster,
     engine::{
         api::program::{ERROR_OUTPUT_HEADING, FAILURE_PREFIX},
@@ -43,8 +40,10 @@ use crate::{
             world::SignalSink,
         },
     },
+    protocols::blocks::{program::with_fresh_child, traced::TracedProgram},
     scenario::plan::{CheckedRun, Runner},
     search::prelude::*,
+    vocabulary::blueprint::server::with_fresh_copies,
 };
 
 /// Calls a closure, and converts a panic into an error with its message and location.

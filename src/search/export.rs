@@ -38,14 +38,6 @@ use crate::{
         sim::setup::RunSetup,
         storage::device::DiskModel,
     },
-    explore::{
-        breadth_first::Counterexample,
-        world::{
-            WorldModel,
-            actions::{ActionDetails, PathAction, PathEvent},
-            panics::PanickingPath,
-        },
-    },
     scenario::{
         crash_images::KeptLine,
         faults::sector_indices,
@@ -54,7 +46,17 @@ use crate::{
         script::{ChoiceLine, ScriptedDuration},
         write::ScriptedRequest,
     },
-    search::prelude::*,
+    search::{
+        explore::{
+            breadth_first::Counterexample,
+            world::{
+                WorldModel,
+                actions::{ActionDetails, PathAction, PathEvent},
+                panics::PanickingPath,
+            },
+        },
+        prelude::*,
+    },
 };
 use clients::SentRequest;
 use std::sync::Arc;

@@ -20,7 +20,7 @@ use super::{
     sweep::{SweepCoverage, SweepStopReason},
     sweep_stats::FailureSummary,
 };
-use crate::{blueprint::coverage::ModelCoverage, search::prelude::*};
+use crate::{search::prelude::*, vocabulary::blueprint::coverage::ModelCoverage};
 use serde::{Deserialize, Serialize};
 
 /// The schema identifier on every line.

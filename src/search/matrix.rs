@@ -29,7 +29,13 @@ use crate::{
         text::plural::plural,
         time::{Duration, Time},
     },
-    checkers::Verdict as Judged,
+    checkers::{
+        Verdict as Judged,
+        trackers::{
+            prepared::{PreparedInterval, PreparedTracker},
+            simulated_until,
+        },
+    },
     engine::{
         events::signal::SignalKind,
         observe::trace::{Recording, TraceEntry, TraceKind},
@@ -43,10 +49,6 @@ use crate::{
         run::Run,
         script::MessageLine,
         write::Draft,
-    },
-    trackers::{
-        prepared::{PreparedInterval, PreparedTracker},
-        simulated_until,
     },
     vocabulary::sentences::describe_request,
 };

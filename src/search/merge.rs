@@ -28,8 +28,8 @@ use super::{
 };
 use crate::{
     base::{order::Order as _, text::plural::plural},
-    blueprint::coverage::ModelCoverage,
     search::prelude::*,
+    vocabulary::blueprint::coverage::ModelCoverage,
 };
 use std::collections::{BTreeMap, VecDeque};
 

@@ -59,6 +59,7 @@ pub(crate) mod sweep_account;
 // Systematic experiments.
 pub mod ablate;
 pub(crate) mod boundary;
+pub mod explore;
 pub mod matrix;
 pub(crate) mod race;
 

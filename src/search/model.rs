@@ -10,12 +10,12 @@
 
 use super::prelude::*;
 use crate::{
-    blueprint::coverage::{
+    engine::faults::chaos::Chaos,
+    scenario::accounting::{Account, NotTried, Severity},
+    vocabulary::blueprint::coverage::{
         ModelCoverage,
         findings::{FindingKind, ModelFinding},
     },
-    engine::faults::chaos::Chaos,
-    scenario::accounting::{Account, NotTried, Severity},
 };
 
 /// Returns whether a finding needs all seeds. The runs have already reported the defects.

@@ -13,15 +13,14 @@ mod reports;
 pub(super) use self::reports::ReportHasher;
 use super::{block::PanicCatcher, shrink::CapturedRun};
 use crate::{
-    blocks::program::with_fresh_child,
-    blueprint::server::with_fresh_copies,
     engine::{
         events::{custom::DecodedValue, named::NamedEvent},
         observe::work::Work,
         sim::cancel::CANCELLED_MESSAGE,
     },
+    protocols::blocks::program::with_fresh_child,
     search::prelude::*,
-    vocabulary::sentences::describe_event,
+    vocabulary::{blueprint::server::with_fresh_copies, sentences::describe_event},
 };
 
 /// The usual reasons that a program behaves differently in two runs of one seed.

@@ -30,9 +30,9 @@ pub(crate) use trial::{Bench, Cause};
 
 use crate::{
     base::symbol::Symbol,
-    blueprint::{actions::TriggerKind, schedule::CrashFindings},
     checkers::serial::{Caveats, Detour},
     search::sweep::JobExecutor,
+    vocabulary::blueprint::{actions::TriggerKind, schedule::CrashFindings},
 };
 use case::State;
 use findings::Findings;

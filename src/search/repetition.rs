@@ -11,8 +11,8 @@
 use super::{block::PanicCatcher, shrink::CapturedRun};
 use crate::{
     base::text::sanitize::sanitize,
-    blocks::traced::{Difference, TracedProgram, find_difference, without_tapes},
     engine::sim::cancel::CANCELLED_MESSAGE,
+    protocols::blocks::traced::{Difference, TracedProgram, find_difference, without_tapes},
     search::prelude::*,
 };
 

@@ -29,13 +29,13 @@ use super::{
 };
 use crate::{
     base::digest::digest,
-    blueprint::coverage::ModelCoverage,
     engine::observe::{tally::Tally, trace::ENGINE_EPOCH},
     scenario::{
         accounting::{reached_omissions, risks},
         model::Expect,
     },
     search::prelude::*,
+    vocabulary::blueprint::coverage::ModelCoverage,
 };
 use serde::{Deserialize, Serialize};
 use std::{ops::ControlFlow, sync::PoisonError};

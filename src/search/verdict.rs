@@ -212,11 +212,11 @@ pub(crate) fn panic_or_nondeterminism(
 
 /// Whether a panic is a bug in splitbrain, and not a finding about the simulated design.
 ///
-/// Every location in this crate is internal, except the built-in protocols and the public blocks:
-/// a scenario can omit a step that their assertions rely on, and a user's protocol can misuse a
-/// block. The methods of `Ctx` that reject their arguments report the location of their caller, and
-/// the defaults of `Protocol` panic only if a protocol lacks a method that it needs. An invariant
-/// can misuse its cluster, as with the id of a node that does not exist.
+/// Every location in this crate is internal, except the built-in protocols and their blocks: a
+/// scenario can omit a step that their assertions rely on. The methods of `Ctx` that reject their
+/// arguments report the location of their caller, and the defaults of `Protocol` panic only if a
+/// protocol lacks a method that it needs. An invariant can misuse its cluster, as with the id of a
+/// node that does not exist.
 pub fn is_internal_panic(panic: &str) -> bool {
     if panicked_invariant(panic).is_some() {
         return false;
@@ -224,12 +224,22 @@ pub fn is_internal_panic(panic: &str) -> bool {
     if panic.starts_with(INTERNAL_HANG_PREFIX) {
         return true;
     }
-    let is_in_design =
-        is_located_in(panic, &["src/protocols/", "src/blocks/", "src/engine/api/protocol.rs"]);
-    // These only host a user's program, whose own failures are not Rust panics.
-    let is_in_host = is_located_in(panic, &["src/protocols/process", "src/blocks/program"]);
-    is_in_host || is_located_in(panic, &["src/"]) && !is_in_design
+    is_located_in(panic, NOT_DESIGNS)
+        || is_located_in(panic, &["src/"]) && !is_located_in(panic, DESIGNS)
 }
+
+/// The files whose panics are findings. The last folder is in the shards of releases up to 73b930af.
+const DESIGNS: &[&str] = &["src/protocols/", "src/engine/api/protocol.rs", "src/blocks/"];
+
+/// The exceptions among those. Three of them only host a user's program, whose own failures are not
+/// Rust panics.
+const NOT_DESIGNS: &[&str] = &[
+    "src/protocols/system/",
+    "src/protocols/workload/",
+    "src/protocols/process",
+    "src/protocols/blocks/program",
+    "src/blocks/program",
+];
 
 /// In a panic's message, this follows the location and precedes the name of an invariant.
 pub(crate) const IN_INVARIANT: &str = " in the invariant ";
@@ -244,7 +254,7 @@ pub(crate) fn panicked_invariant(panic: &str) -> Option<&str> {
 
 /// Whether a panic came from a checker, including a failed re-verification of a counterexample.
 pub(crate) fn is_checker_panic(panic: &str) -> bool {
-    is_located_in(panic, &["src/checkers/", "src/trackers/"])
+    is_located_in(panic, &["src/checkers/"])
 }
 
 /// Whether a panic came from a file of this crate whose path starts with one of `prefixes`. A

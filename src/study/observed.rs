@@ -7,7 +7,7 @@
 //! ```
 //!
 //! No trace is recorded. Signals are aggregated during the run, and the rest is read from the
-//! simulation afterwards. [`crate::trackers`] defines when each interval starts and ends, as it does
+//! simulation afterwards. [`crate::checkers::trackers`] defines when each interval starts and ends, as it does
 //! for checkers and charts.
 //!
 //! An event that never takes effect has no lag; measure `Violations` of `publication.no_loss` for
@@ -17,7 +17,19 @@
 
 use crate::{
     base::{ids::TxnId, time::Duration},
-    checkers::{CheckResult, LostWriteCounter},
+    checkers::{
+        CheckResult, LostWriteCounter,
+        trackers::{
+            copy_keys::full_copies,
+            copy_lags::CopyLags,
+            cutovers::CutoverTracker,
+            leadership::LeaderDowntimes,
+            prepared::PreparedTracker,
+            queues::{QueueKind, QueueTracker},
+            restores::{Restore, RestoreTracker},
+            simulated_until,
+        },
+    },
     engine::{
         events::{
             custom::{FactDecoder, ValueRole},
@@ -32,16 +44,6 @@ use crate::{
         },
     },
     scenario::plan::CheckedRun,
-    trackers::{
-        copy_keys::full_copies,
-        copy_lags::CopyLags,
-        cutovers::CutoverTracker,
-        leadership::LeaderDowntimes,
-        prepared::PreparedTracker,
-        queues::{QueueKind, QueueTracker},
-        restores::{Restore, RestoreTracker},
-        simulated_until,
-    },
     vocabulary::patterns::AddsUp,
 };
 

@@ -4,6 +4,7 @@
 //! carries them as opaque custom values.
 
 pub(crate) mod accesses;
+pub(crate) mod blueprint;
 pub(crate) mod calls;
 pub(crate) mod events;
 pub mod orders;

@@ -100,7 +100,7 @@ mod sweeps {
 
 mod explorer {
     use super::*;
-    use splitbrain::explore::{
+    use splitbrain::search::explore::{
         breadth_first::{ExploreResult, SearchOptions, Symmetry, breadth_first},
         models::{Crashes, Network, two_phase::TwoPhase},
         world::{WorldModel, WorldOptions},

@@ -20,7 +20,7 @@ mod recipes;
 mod texts;
 
 use serde_json::Value;
-use splitbrain::course::{
+use splitbrain::teaching::course::{
     load::{Course, Exercise, built_in},
     model::Part,
     verify::apply_edits,

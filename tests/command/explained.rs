@@ -12,14 +12,14 @@ use splitbrain::{
         sampler::Distribution,
         settings::{Described as _, SettingsSchema},
     },
-    blocks, checkers,
+    checkers,
     engine::sim::runner::ProtocolFactory,
+    protocols::{blocks, workload},
     scenario::{
         model::{FaultSpec, SECTIONS, TriggerSpec},
         registry::Registry,
     },
     study::metrics,
-    workload,
 };
 use std::process::Command;
 

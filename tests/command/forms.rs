@@ -10,7 +10,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use splitbrain::course::{
+use splitbrain::teaching::course::{
     load::{Course, built_in},
     verify::apply_edits,
 };

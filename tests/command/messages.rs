@@ -266,8 +266,10 @@ fn an_answer_that_removes_an_event_of_a_rule_is_graded_by_the_other_rules() {
     call(&home, 0, "exercise init c");
     let path = home.join("c/20_sql_races/scenario.ron");
     let sets = [("protocol.services.shop.handlers[0].do".into(), r#"[Refuse("limit")]"#.into())];
-    let answer =
-        splitbrain::course::verify::apply_edits(&fs::read_to_string(&path).unwrap(), &sets);
+    let answer = splitbrain::teaching::course::verify::apply_edits(
+        &fs::read_to_string(&path).unwrap(),
+        &sets,
+    );
     fs::write(path, answer.unwrap()).unwrap();
     let output = call(&home, 1, "exercise --in c verify sql_races");
     assert_contains(&output, &["rules.refused_for_a_reason is violated"]);

@@ -34,10 +34,6 @@ use splitbrain::{
         },
         observe::trace::Recording,
     },
-    explore::{
-        breadth_first::{SearchOptions, breadth_first},
-        world::{WorldModel, WorldOptions},
-    },
     report::{
         charts,
         export::{history, perfetto, shiviz},
@@ -45,7 +41,13 @@ use splitbrain::{
         timeline::{TimelineOptions, timeline},
     },
     scenario::{load::load, plan::Plan, registry::Registry, run::Run},
-    search::freeze::freeze,
+    search::{
+        explore::{
+            breadth_first::{SearchOptions, breadth_first},
+            world::{WorldModel, WorldOptions},
+        },
+        freeze::freeze,
+    },
 };
 use std::ops::ControlFlow;
 

@@ -21,10 +21,6 @@ use splitbrain::{
         sampler::{Distribution, Sampler},
         time::{Duration, Time},
     },
-    blocks::database::{
-        self, ChangeStreamError, Commit, Database, LockOutcome, Mode, Retention, TransactionError,
-        TransactionState, Version,
-    },
     embed,
     engine::{
         api::{
@@ -47,6 +43,10 @@ use splitbrain::{
             setup::RunSetup,
             world::World,
         },
+    },
+    protocols::blocks::database::{
+        self, ChangeStreamError, Commit, Database, LockOutcome, Mode, Retention, TransactionError,
+        TransactionState, Version,
     },
     steps, tables,
 };

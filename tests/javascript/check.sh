@@ -10,7 +10,7 @@ TOOLS=target/javascript
 rm -rf "$TOOLS"/*.{json,mjs} "$TOOLS/page"
 mkdir -p "$TOOLS/page/report"
 cp tests/javascript/*.{json,mjs} "$TOOLS"
-cp src/playground/page/*.js "$TOOLS/page"
+cp src/teaching/playground/page/*.js "$TOOLS/page"
 mkdir "$TOOLS/page/static"
 cp book/playground/*.js src/report/page/log.js "$TOOLS/page/static"
 cp tests/browser/labels.js "$TOOLS/page/static"

@@ -13,16 +13,16 @@ use splitbrain::{
         ids::Seed,
         time::{Duration, Time},
     },
+    checkers::trackers::restores::{Restore, RestoreTracker},
     engine::{
         events::{custom::FactDecoder, operations::OpOutcome},
         observe::trace::Recording,
     },
-    explore::{
+    scenario::run::Run,
+    search::explore::{
         breadth_first::{SearchOptions, SearchReport, breadth_first},
         world::{Budgets, WorldModel, WorldOptions},
     },
-    scenario::run::Run,
-    trackers::restores::{Restore, RestoreTracker},
     vocabulary::patterns::Debited,
 };
 use std::ops::ControlFlow;

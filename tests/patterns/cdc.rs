@@ -19,11 +19,11 @@ use splitbrain::{
         },
         sim::world::SignalSink,
     },
-    explore::{
+    scenario::{load::load, registry::Registry},
+    search::explore::{
         breadth_first::{SearchOptions, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
-    scenario::{load::load, registry::Registry},
 };
 use std::{collections::BTreeMap, ops::ControlFlow};
 

@@ -17,11 +17,11 @@ use splitbrain::{
         observe::trace::Recording,
         sim::world::SignalSink,
     },
-    explore::{
+    report::charts,
+    search::explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         world::{Budgets, WorldModel, WorldOptions},
     },
-    report::charts,
 };
 use std::{collections::BTreeMap, ops::ControlFlow};
 

@@ -13,7 +13,7 @@ use crate::amount::amount;
 use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
 use splitbrain::{
     base::ids::Seed,
-    explore::{
+    search::explore::{
         breadth_first::{SearchOptions, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },

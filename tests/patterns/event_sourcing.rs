@@ -10,7 +10,7 @@ use crate::pattern::{Pattern, assert_reach, check_seeds, scenario, swarm_seeds};
 use splitbrain::{
     base::ids::Seed,
     engine::events::operations::OpOutcome,
-    explore::{
+    search::explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },

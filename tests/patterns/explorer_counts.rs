@@ -10,7 +10,7 @@
 //! that too. Never change a number here to make a test pass.
 
 use crate::amount::amount;
-use splitbrain::explore::{
+use splitbrain::search::explore::{
     breadth_first::{
         OnViolation, Progress, SearchEnd, SearchOptions, SearchReport, Symmetry, breadth_first,
     },
@@ -275,7 +275,7 @@ fn count_orbits<M: Model>(model: &M) -> usize {
 #[test]
 #[ignore = "slow"]
 fn symmetry_reduction_keeps_one_state_per_equivalence_class_and_the_same_violations() {
-    use splitbrain::explore::models::{
+    use splitbrain::search::explore::models::{
         atomic_commitment::{AtomicCommitment, Broadcast},
         backup_coordinator::BackupCoordinator,
         paxos_commit::PaxosCommit,

@@ -13,11 +13,11 @@ use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     engine::observe::trace::Recording,
-    explore::{
+    scenario::{load::load, plan::Plan, registry::Registry, run::Run},
+    search::explore::{
         breadth_first::{SearchOptions, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
-    scenario::{load::load, plan::Plan, registry::Registry, run::Run},
 };
 use std::ops::ControlFlow;
 

@@ -8,7 +8,7 @@ use crate::amount::amount;
 use crate::pattern::{Pattern, check_seeds, plan, swarm_seeds};
 use splitbrain::{
     base::ids::Seed,
-    explore::{
+    search::explore::{
         breadth_first::{SearchOptions, SearchReport, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },

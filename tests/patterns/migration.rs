@@ -16,7 +16,7 @@ use splitbrain::{
         },
         sim::world::SignalSink,
     },
-    explore::{
+    search::explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         world::{Budgets, WorldModel, WorldOptions},
     },

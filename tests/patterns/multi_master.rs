@@ -13,11 +13,11 @@ use splitbrain::{
         events::{facts::Fact, signal::SignalKind},
         observe::trace::Recording,
     },
-    explore::{
+    scenario::plan::Plan,
+    search::explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
-    scenario::plan::Plan,
 };
 use std::ops::ControlFlow;
 

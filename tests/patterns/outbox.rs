@@ -19,12 +19,12 @@ use splitbrain::{
         },
         sim::world::SignalSink,
     },
-    explore::{
-        breadth_first::{ExploreResult, SearchOptions, breadth_first},
-        world::{Budgets, Network, WorldModel, WorldOptions},
-    },
     scenario::{model::FaultSpec, plan::Plan, registry::Registry},
     search::{
+        explore::{
+            breadth_first::{ExploreResult, SearchOptions, breadth_first},
+            world::{Budgets, Network, WorldModel, WorldOptions},
+        },
         fingerprint::Fingerprint,
         shrink::{CapturedRun, ShrinkContext, ShrinkResult, shrink},
     },

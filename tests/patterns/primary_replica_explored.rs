@@ -13,7 +13,7 @@
 use crate::pattern::scenario;
 use splitbrain::{
     engine::untimed::TimerOrder,
-    explore::{
+    search::explore::{
         breadth_first::{ExploreResult, SearchOptions, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },

@@ -14,12 +14,12 @@ use crate::pattern::scenario;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     engine::{events::operations::Operation, observe::trace::Recording},
-    explore::{
-        breadth_first::{ExploreResult, SearchEnd, SearchOptions, breadth_first},
-        world::{Budgets, Network, WorldModel, WorldOptions},
-    },
     scenario::{load::load, plan::Plan, registry::Registry},
     search::{
+        explore::{
+            breadth_first::{ExploreResult, SearchEnd, SearchOptions, breadth_first},
+            world::{Budgets, Network, WorldModel, WorldOptions},
+        },
         export::export,
         fingerprint::Fingerprint,
         shrink::{ShrinkContext, shrink},

@@ -12,11 +12,11 @@ use crate::pattern::{Pattern, check_seeds, plan, swarm_seeds, violates};
 use splitbrain::{
     base::ids::Seed,
     engine::api::protocol::StepInfo,
-    explore::{
+    scenario::registry::Registry,
+    search::explore::{
         breadth_first::{ExploreResult, SearchOptions, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
-    scenario::registry::Registry,
 };
 use std::{fs, ops::ControlFlow, process::Command};
 

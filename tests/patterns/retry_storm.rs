@@ -9,7 +9,7 @@ use crate::amount::amount;
 use crate::pattern::{Pattern, check_seeds, plan, swarm_seeds, violates};
 use splitbrain::{
     base::ids::Seed,
-    explore::{
+    search::explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },

@@ -15,11 +15,11 @@ use crate::pattern::{is_violated, scenario, violates};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     engine::observe::trace::Recording,
-    explore::{
+    scenario::{load::load, registry::Registry, run::Run},
+    search::explore::{
         breadth_first::{SearchOptions, breadth_first},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
-    scenario::{load::load, registry::Registry, run::Run},
 };
 use std::{ops::ControlFlow, process::Command};
 

@@ -10,13 +10,13 @@ use crate::pattern::{Pattern, assert_reach, check_seeds, swarm_seeds, text};
 use splitbrain::{
     base::ids::Seed,
     engine::events::operations::OpOutcome,
-    explore::{
-        breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
-        world::{Budgets, Network, WorldModel, WorldOptions},
-    },
     scenario::{
         load::{edit, load},
         registry::Registry,
+    },
+    search::explore::{
+        breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
+        world::{Budgets, Network, WorldModel, WorldOptions},
     },
 };
 use std::ops::ControlFlow;

@@ -6,7 +6,7 @@
 //! ```
 
 use crate::pattern::{Pattern, check_seeds, swarm_seeds};
-use splitbrain::explore::{
+use splitbrain::search::explore::{
     breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
     world::{Budgets, WorldModel, WorldOptions},
 };

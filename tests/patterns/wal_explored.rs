@@ -12,16 +12,18 @@
 use crate::pattern::{scenario, violates};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
-    explore::{
-        breadth_first::{ExploreResult, SearchEnd, SearchOptions, breadth_first},
-        world::{Budgets, WorldModel, WorldOptions},
-    },
     scenario::{
         load::load,
         plan::{ExpectationResult, Plan},
         registry::Registry,
     },
-    search::export::export,
+    search::{
+        explore::{
+            breadth_first::{ExploreResult, SearchEnd, SearchOptions, breadth_first},
+            world::{Budgets, WorldModel, WorldOptions},
+        },
+        export::export,
+    },
 };
 use std::ops::ControlFlow;
 

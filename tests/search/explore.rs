@@ -18,11 +18,11 @@ mod toy;
 
 use splitbrain::{
     base::text::source::EditedText,
-    explore::{
+    scenario::{load::load, plan::Plan, registry::Registry},
+    search::explore::{
         breadth_first::{ExploreResult, SearchOptions, breadth_first},
         world::{WorldModel, WorldOptions},
     },
-    scenario::{load::load, plan::Plan, registry::Registry},
 };
 use std::ops::ControlFlow;
 

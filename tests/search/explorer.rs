@@ -7,7 +7,7 @@
 //! Distinct states, depths, bounds and the first violation follow from the distances alone.
 
 use proptest::prelude::*;
-use splitbrain::explore::{
+use splitbrain::search::explore::{
     breadth_first::{
         ExploreResult, OnViolation, Progress, SearchBound, SearchEnd, SearchOptions, Symmetry,
         breadth_first,

@@ -11,14 +11,14 @@
 use serde::{Deserialize, Serialize};
 use splitbrain::{
     base::text::source::EditedText,
-    explore::{
-        breadth_first::{SearchOptions, breadth_first},
-        world::{Budgets, Network, WorldModel, WorldOptions},
-    },
     prelude::*,
     scenario::{
         load::{edit, load},
         plan::Plan,
+    },
+    search::explore::{
+        breadth_first::{SearchOptions, breadth_first},
+        world::{Budgets, Network, WorldModel, WorldOptions},
     },
     testing::Sweep,
 };

@@ -13,22 +13,23 @@ fn a_panic_in_the_simulator_or_in_its_models_of_products_is_a_bug_in_splitbrain(
     for file in [
         "src/engine/sim/core.rs",
         "src/checkers/rules.rs",
-        "src/system/dispatch.rs",
-        "src/system/mechanisms/replicated_log.rs",
+        "src/protocols/system/dispatch.rs",
+        "src/protocols/system/mechanisms/replicated_log.rs",
         "src/sql/run/write.rs",
         "src/sql.rs",
-        "src/workload/calls.rs",
+        "src/protocols/workload/calls.rs",
         "src/a_future_module/mod.rs",
-        r"src\system\dispatch.rs",
+        r"src\protocols\system\dispatch.rs",
     ] {
         assert!(is_internal(file), "{file}");
     }
 }
 
 #[test]
-fn a_panic_in_a_protocol_or_in_a_public_block_is_a_finding() {
+fn a_panic_in_a_protocol_or_in_a_block_is_a_finding() {
     for file in [
         "src/protocols/raft/log.rs",
+        "src/protocols/blocks/database/locks.rs",
         "src/blocks/database/locks.rs",
         "tests/outside/src/main.rs",
         "/crates/store/src/system/dispatch.rs",
@@ -40,7 +41,7 @@ fn a_panic_in_a_protocol_or_in_a_public_block_is_a_finding() {
 #[test]
 fn a_panic_in_the_host_of_a_program_is_a_bug_in_splitbrain() {
     assert!(is_internal("src/protocols/process.rs"));
-    assert!(is_internal("src/blocks/program/child.rs"));
+    assert!(is_internal("src/protocols/blocks/program/child.rs"));
 }
 
 #[test]

@@ -26,12 +26,12 @@ mod majority;
 use bugs::{BUGS, Bug, SEND_FIRST, UNILATERAL_ABORT, fault_free, plan, registry, swarm};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Duration},
-    explore::{
-        breadth_first::{ExploreResult, SearchOptions, breadth_first},
-        world::{Budgets, WorldModel, WorldOptions},
-    },
     scenario::{load::load, plan::Plan, write::Draft},
     search::{
+        explore::{
+            breadth_first::{ExploreResult, SearchOptions, breadth_first},
+            world::{Budgets, WorldModel, WorldOptions},
+        },
         fingerprint::Fingerprint,
         matrix::{self, CellVerdict, Matrix, RestartModes},
         seeds::{Seeds, Slice},

@@ -1,12 +1,11 @@
 //! The rules for dependencies between modules.
 //!
 //! ```text
-//!   main → cli → playground → { diagnosis, editor → manual } → { search, explore, study, course, report } → scenario
-//!     scenario → { protocols → system, workload } → blocks → vocabulary → engine → base
-//!     { system, checkers, search, report } → blueprint → { engine, sql }
-//!     scenario → checkers → trackers → vocabulary         { search, study, report } → trackers
-//!     { checkers, report } → logs → vocabulary            report → causality → scenario
+//!   cli → { teaching, linux }      teaching → study → report → search → scenario → { protocols, checkers }
+//!   { protocols, checkers } → vocabulary → { engine, sql } → base      linux → engine
 //! ```
+//!
+//! Some subfolders, such as `protocols/blocks`, are layers with a row of their own.
 //!
 //! The table is the design, and it is ordered: a row names only rows above it, so it cannot express
 //! a cycle. Searching the imports themselves for cycles was rejected, because that allows any new
@@ -16,15 +15,35 @@
 
 use crate::{
     enforce,
+    source::NESTED_LAYERS,
     tree::{modules, registered, src},
 };
 
-/// The allowed imports of each module. A row names only rows above it, so there is no cycle.
-const ALLOWED_IMPORTS: [(&str, &[&str]); 24] = [
+/// The folders of `src`. Each imports only those before it.
+const FOLDERS: [&str; 13] = [
+    "base",
+    "sql",
+    "engine",
+    "linux",
+    "vocabulary",
+    "checkers",
+    "protocols",
+    "scenario",
+    "search",
+    "report",
+    "study",
+    "teaching",
+    "cli",
+];
+
+/// The allowed imports of each layer. A row names only rows above it, so there is no cycle.
+const ALLOWED_IMPORTS: [(&str, &[&str]); 26] = [
     ("base", &[]),
     ("sql", &["base"]),
     ("engine", &["base"]),
     ("kernel", &["base", "engine"]),
+    ("support", &["base", "engine"]),
+    ("tracer", &["base", "engine", "kernel", "support"]),
     ("blueprint", &["base", "sql", "engine"]),
     ("vocabulary", &["base", "sql", "engine"]),
     ("trackers", &["base", "engine", "vocabulary"]),
@@ -163,8 +182,8 @@ fn imports_follow_the_dependency_table() {
             let target = names.first().map_or("", String::as_str);
             let is_macro = MACROS.iter().find(|(name, _)| *name == target);
             let target = is_macro.map_or(target, |(_, home)| home);
-            if !may_import(source.top(), target) {
-                broken.push((line, format!("{} imports {}", source.top(), names.join("::"))));
+            if !may_import(source.layer(), target) {
+                broken.push((line, format!("{} imports {}", source.layer(), names.join("::"))));
             }
         }
     });
@@ -182,11 +201,26 @@ fn the_dependency_table_has_no_cycle() {
 }
 
 #[test]
+fn the_folders_have_no_cycle_either() {
+    let rank = |layer: &str| {
+        let parent = NESTED_LAYERS.iter().find(|(_, layers)| layers.contains(&layer));
+        let folder = parent.map_or(layer, |(folder, _)| folder);
+        FOLDERS.iter().position(|it| *it == folder).expect("every layer is in a listed folder")
+    };
+    for (layer, imports) in ALLOWED_IMPORTS {
+        for import in imports {
+            assert!(rank(import) <= rank(layer), "{layer} may not import {import}");
+        }
+    }
+}
+
+#[test]
 fn every_module_is_in_the_dependency_table() {
     enforce("this top-level module is not in `ALLOWED_IMPORTS`", &src(), |source, broken| {
-        let listed = ALLOWED_IMPORTS.iter().any(|(name, _)| *name == source.top());
-        if !listed && !UNRESTRICTED.contains(&source.top()) {
-            broken.push((1, String::from(source.top())));
+        let listed = ALLOWED_IMPORTS.iter().any(|(name, _)| *name == source.layer());
+        let is_folder = FOLDERS.contains(&source.layer());
+        if !listed && !is_folder && !UNRESTRICTED.contains(&source.layer()) {
+            broken.push((1, String::from(source.layer())));
         }
     });
 }
@@ -212,7 +246,7 @@ fn checkers_import_only_the_run_output_types_of_the_engine() {
 fn no_protocol_imports_another() {
     let patterns = registered("src/protocols");
     enforce("a protocol may not import another", &modules(&["protocols"]), |source, broken| {
-        let own = source.path.split('/').nth(2).unwrap_or_default().trim_end_matches(".rs");
+        let own = source.path_in_layer()[1];
         for (line, names) in source.imports() {
             let is_pattern = names.get(1).is_some_and(|name| patterns.contains(name));
             let another = is_pattern && names[0] == "protocols" && names[1] != own;
@@ -229,7 +263,7 @@ fn the_layers_of_system_import_only_downward() {
     sources.retain(|source| !["mod", "prelude"].contains(&source.stem()));
     assert!(sources.len() > SYSTEM_LAYERS.len());
     enforce("this import violates the layering of `system`", &sources, |source, broken| {
-        let own = source.path.split('/').nth(2).unwrap_or_default().trim_end_matches(".rs");
+        let own = source.path_in_layer()[1];
         let Some((_, allowed)) = SYSTEM_LAYERS.iter().find(|(layer, _)| *layer == own) else {
             return broken.push((1, format!("{own} is not a layer")));
         };

@@ -41,7 +41,11 @@ const STRUCTURAL: [&str; 2] = ["'.')", r"'\n')"];
 
 /// The functions that may parse, each with its reason. An empty name stands for the whole file.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    ("causality/system/versions", "effect_version", "takes an event's name apart at its dot"),
+    (
+        "report/causality/system/versions",
+        "effect_version",
+        "takes an event's name apart at its dot",
+    ),
     ("checkers/history/parse/facts/verdicts", "withdraw", "a released result has only its note"),
     ("checkers/mod", "failure_kind", "a released result has only its note"),
     ("checkers/rules/commits", "add_keyed_row", "takes an event's name apart at its dot"),
@@ -52,12 +56,12 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("cli/commands/judge/output", "skipped", "shortens a reason for display"),
     ("cli/commands/replay/session", "run_loop", "reads a user's commands"),
     ("cli/support/divergence", "loss_first", "reorders a line before it is clipped"),
-    ("course/answers", "check_seed", "reads a student's answer"),
-    ("course/claims", "parse_value", "reads an exercise's file"),
-    ("manual/search", "", "searches prose for a user's words"),
-    ("manual/search/entries", "file_entry", "reads a scenario's comment"),
-    ("playground/edit", "", "edits a scenario's text"),
-    ("playground/run", "summary", "reads a scenario's comment"),
+    ("teaching/course/answers", "check_seed", "reads a student's answer"),
+    ("teaching/course/claims", "parse_value", "reads an exercise's file"),
+    ("teaching/manual/search", "", "searches prose for a user's words"),
+    ("teaching/manual/search/entries", "file_entry", "reads a scenario's comment"),
+    ("teaching/playground/edit", "", "edits a scenario's text"),
+    ("teaching/playground/run", "summary", "reads a scenario's comment"),
     ("report/charts/frame", "", "quotes CSV"),
     ("report/panic", "first_panic", "a panic has only its message"),
     ("report/panic", "with_short_location", "a panic has only its message"),
@@ -108,7 +112,7 @@ fn parsing_sites(source: &Source) -> Vec<(usize, String)> {
             source.path == format!("src/{file}.rs") && ["", function.name].contains(name)
         };
         // The recheck of a witness verifies that its sentence has the recomputed values.
-        let is_recheck = source.top() == "checkers" && function.name == "recheck";
+        let is_recheck = source.layer() == "checkers" && function.name == "recheck";
         if is_recheck || EXCEPTIONS.iter().any(is_own) {
             continue;
         }

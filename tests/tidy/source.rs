@@ -24,6 +24,30 @@ const TEST_FILES: [&str; 6] = [
 const TEST_MODULES: [&str; 3] =
     ["src/sql/postgres_tests", "src/sql/tests/", "src/engine/replay/tests/"];
 
+/// The subfolders that are layers of their own, with their own rules.
+pub(crate) const NESTED_LAYERS: [(&str, &[&str]); 7] = [
+    ("vocabulary", &["blueprint"]),
+    ("checkers", &["trackers", "logs"]),
+    ("protocols", &["blocks", "workload", "system"]),
+    ("search", &["explore"]),
+    ("report", &["causality", "diagnosis"]),
+    ("teaching", &["course", "manual", "editor", "playground"]),
+    ("linux", &["kernel", "support", "tracer"]),
+];
+
+/// Returns whether `name` is a layer of its own inside the top-level module `folder`.
+pub(crate) fn is_nested_layer(folder: &str, name: &str) -> bool {
+    NESTED_LAYERS.iter().any(|(parent, layers)| *parent == folder && layers.contains(&name))
+}
+
+/// Drops the start of a module's path, if a nested layer follows.
+fn from_layer<T: AsRef<str>>(mut names: Vec<T>) -> Vec<T> {
+    if matches!(&names[..], [folder, name, ..] if is_nested_layer(folder.as_ref(), name.as_ref())) {
+        names.remove(0);
+    }
+    names
+}
+
 /// One Rust file.
 #[derive(Clone)]
 pub(crate) struct Source {
@@ -61,9 +85,14 @@ impl Source {
         self.text.lines().map_while(|line| line.strip_prefix("//!")).collect()
     }
 
-    /// Returns the top-level module that the file belongs to, such as `engine`, `lib` or `main`.
-    pub(crate) fn top(&self) -> &str {
-        self.path.trim_end_matches(".rs").split('/').nth(1).unwrap_or_default()
+    /// Returns the file's path from its layer on, such as `["blocks", "rpc", "caller"]`.
+    pub(crate) fn path_in_layer(&self) -> Vec<&str> {
+        from_layer(self.path.trim_end_matches(".rs").split('/').skip(1).collect())
+    }
+
+    /// Returns the layer that the file belongs to, such as `engine`, `blocks`, `lib` or `main`.
+    pub(crate) fn layer(&self) -> &str {
+        self.path_in_layer()[0]
     }
 
     /// The file name, without folder and extension.
@@ -71,8 +100,8 @@ impl Source {
         self.path.trim_end_matches(".rs").rsplit('/').next().unwrap_or_default()
     }
 
-    /// Returns the line and absolute path of each `crate::` or `super::` path in non-test code,
-    /// with `{…}` groups expanded.
+    /// Returns the line of each `crate::` or `super::` path in non-test code, and that path from its
+    /// layer on, with `{…}` groups expanded.
     pub(crate) fn imports(&self) -> Vec<(usize, Vec<String>)> {
         let mut found = Vec::new();
         for root in ["crate::", "super::"] {
@@ -82,7 +111,7 @@ impl Source {
                 }
             }
         }
-        let absolute = |path: &String| from_root(self.module(), path);
+        let absolute = |path: &String| from_layer(from_root(self.module(), path));
         found.iter().map(|(line, path)| (*line, absolute(path))).collect()
     }
 

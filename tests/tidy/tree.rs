@@ -30,14 +30,17 @@ pub(crate) fn src() -> Vec<Source> {
     SOURCES.clone()
 }
 
-/// Returns the Rust files of these top-level modules of `src`.
+/// Returns the Rust files of these layers of `src`.
 pub(crate) fn modules(names: &[&str]) -> Vec<Source> {
-    src().into_iter().filter(|source| names.contains(&source.top())).collect()
+    src().into_iter().filter(|source| names.contains(&source.layer())).collect()
 }
 
-/// Returns every Rust file under `src`, except those of the command-line interface.
-pub(crate) fn src_without_cli() -> Vec<Source> {
-    src().into_iter().filter(|source| !["cli", "main"].contains(&source.top())).collect()
+/// Returns every Rust file under `src`, except those of the layers that use the real machine.
+pub(crate) fn pure_src() -> Vec<Source> {
+    src()
+        .into_iter()
+        .filter(|source| !["cli", "main", "support", "tracer"].contains(&source.layer()))
+        .collect()
 }
 
 /// Returns every Rust file under `src` and `tests`.

@@ -30,7 +30,7 @@ fn every_protocol_follows_the_checklist_in_the_hacking_guide() {
 
 #[test]
 fn every_workload_follows_the_checklist_in_the_hacking_guide() {
-    let mut names = registered("src/workload");
+    let mut names = registered("src/protocols/workload");
     names.retain(|name| name != "pacing"); // A helper shared by the workloads.
     assert_checklist_followed("A workload", &names);
 }

@@ -37,8 +37,8 @@ use crate::{
             verdicts::{ByNode, check_result, classified, liveness_result, pluralize},
             wording::witness,
         },
+        trackers::copy_keys::{CopyKeys, full_copies},
     },
-    trackers::copy_keys::{CopyKeys, full_copies},
 };
 use serde::Deserialize;
 use std::sync::Arc;

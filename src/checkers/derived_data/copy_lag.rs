@@ -17,21 +17,18 @@
 //! Limits: a change that never becomes visible counts only if the limit expired before the run
 //! ended.
 
-use crate::{
-    checkers::{
-        Finding, FindingKind,
-        prelude::*,
-        support::{
-            commit_lookup::{CommitScope, commit_scope_at, responsible_copies},
-            evidence::{self, ensure, resolve_citations},
-            verdicts::{check_result, pluralize, signal_order},
-            wording::{round_times, witness},
-        },
+use crate::checkers::{
+    Finding, FindingKind,
+    prelude::*,
+    support::{
+        commit_lookup::{CommitScope, commit_scope_at, responsible_copies},
+        evidence::{self, ensure, resolve_citations},
+        verdicts::{check_result, pluralize, signal_order},
+        wording::{round_times, witness},
     },
     trackers::{
         copy_keys::full_copies,
-        copy_lags::CommittedChange,
-        copy_lags::{CopyLags, SlowestCopy},
+        copy_lags::{CommittedChange, CopyLags, SlowestCopy},
     },
 };
 use std::sync::Arc;

@@ -25,9 +25,9 @@ use crate::{
             verdicts::{check_result, pluralize},
             wording::witness,
         },
+        trackers::cutovers::{Cutover, CutoverTracker},
     },
     engine::events::custom::ValueRole,
-    trackers::cutovers::{Cutover, CutoverTracker},
     vocabulary::patterns::Moves,
 };
 use std::sync::Arc;

@@ -17,7 +17,7 @@
 
 use crate::base::{table::Table, text_interner::TextInterner};
 
-pub use crate::logs::history::{EventPosition, Timing};
+pub use crate::checkers::logs::history::{EventPosition, Timing};
 
 /// All client calls of a run, with their interned values.
 #[derive(Clone, Debug, Default)]

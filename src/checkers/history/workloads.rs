@@ -15,7 +15,7 @@ use super::{
     calls::EventPosition,
     isolation::{Anomaly, IsolationVerdict, TransactionSummary},
 };
-use crate::logs::{
+use crate::checkers::logs::{
     LineError,
     history::{Event, EventKind, EventLog},
     records::{Number, RawValue, parse_json_value},

@@ -29,8 +29,8 @@ use crate::{
             verdicts::{check_result, completion_order, pluralize, signal_order},
             wording::witness,
         },
+        trackers::registers::RegisterTracker,
     },
-    trackers::registers::RegisterTracker,
 };
 
 const CONCURRENT: &str = "concurrent_writes";

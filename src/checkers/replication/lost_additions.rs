@@ -29,8 +29,8 @@ use crate::{
             verdicts::{check_result, completion_order, liveness_result, pluralize},
             wording::{format_siblings, witness},
         },
+        trackers::registers::RegisterTracker,
     },
-    trackers::registers::RegisterTracker,
 };
 use std::sync::Arc;
 

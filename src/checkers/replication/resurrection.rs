@@ -31,8 +31,8 @@ use crate::{
             verdicts::{completion_order, liveness_result, pluralize},
             wording::witness,
         },
+        trackers::registers::RegisterTracker,
     },
-    trackers::registers::RegisterTracker,
 };
 use std::sync::Arc;
 

@@ -24,9 +24,9 @@ use crate::{
             verdicts::{check_result, pluralize},
             wording::{format_siblings, witness},
         },
+        trackers::{registers::RegisterTracker, transactions::ByNode},
     },
     engine::events::{custom::ValueRole, facts::ComesOf},
-    trackers::{registers::RegisterTracker, transactions::ByNode},
 };
 use std::sync::Arc;
 

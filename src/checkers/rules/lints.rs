@@ -19,9 +19,11 @@ use crate::{
             source::Span,
         },
     },
-    blueprint::{Blueprint, events::EventKind, or_intended, sql_text::SqlText, texts::TextTest},
     engine::sim::runner::Catalog,
     sql::{Texts, Verb},
+    vocabulary::blueprint::{
+        Blueprint, events::EventKind, or_intended, sql_text::SqlText, texts::TextTest,
+    },
 };
 
 impl RuleQuery {

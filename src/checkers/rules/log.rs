@@ -32,15 +32,18 @@ use crate::{
         table::Set,
         text::encoding::{decode_bytes, normalize_spaces},
     },
-    checkers::{Verdict, prelude::*},
-    logs::{
-        LineError,
-        application::{
-            layout::{Layout, WantedField},
-            repeats::{Reading, RepeatedKeys},
-            unread::UnreadLines,
+    checkers::{
+        Verdict,
+        logs::{
+            LineError,
+            application::{
+                layout::{Layout, WantedField},
+                repeats::{Reading, RepeatedKeys},
+                unread::UnreadLines,
+            },
+            records::{self, Entry, Format, LogDecoder, Origin, ReadOptions, TimeParser},
         },
-        records::{self, Entry, Format, LogDecoder, Origin, ReadOptions, TimeParser},
+        prelude::*,
     },
 };
 use std::{

@@ -22,12 +22,12 @@ use crate::{
         symbol::Symbol,
         text::{diagnostic::suggest, source::Span},
     },
-    blueprint::{
+    engine::sim::runner::Catalog,
+    sql::{self, Problem, server::ServerQuery},
+    vocabulary::blueprint::{
         server::ServerAnswer,
         tables::{DeclaredTables, UNDECLARED},
     },
-    engine::sim::runner::Catalog,
-    sql::{self, Problem, server::ServerQuery},
 };
 use std::sync::Arc;
 

@@ -21,7 +21,6 @@ use crate::{
         symbol::Symbol,
         table::Set,
     },
-    blueprint::events::EventKind,
     checkers::{Citation, CitedEvent, prelude::*},
     engine::events::{
         custom::{CustomValue, DecodedValue, NumberCursor, ValueRole, is_continuation},
@@ -29,7 +28,7 @@ use crate::{
         named::{EVENT, find_in_map, take_map},
         request_kinds::RequestKind,
     },
-    vocabulary::sentences::describe_event,
+    vocabulary::{blueprint::events::EventKind, sentences::describe_event},
 };
 use std::sync::Arc;
 

@@ -14,12 +14,12 @@ use super::{
 };
 use crate::{
     base::{symbol::Symbol, table::StableHashMap, text::source::Span},
-    blueprint::{
+    engine::sim::runner::Catalog,
+    sql::Verb,
+    vocabulary::blueprint::{
         actions::{Action, ActionKind, Code},
         events::{EventKind, is_data},
     },
-    engine::sim::runner::Catalog,
-    sql::Verb,
 };
 
 /// The fields that say why a handler has refused or failed.

@@ -18,10 +18,12 @@ use crate::{
             source::{SyntaxKind, SyntaxNode},
         },
     },
-    blueprint::server::RuleText,
     checkers::{prelude::*, support::wording::STOPPED_EARLY},
     sql::{Row, Value},
-    vocabulary::system::{CommitId, QueryAnswered},
+    vocabulary::{
+        blueprint::server::RuleText,
+        system::{CommitId, QueryAnswered},
+    },
 };
 
 /// Lists the `Always` and `Finally` rules of a scenario. Their errors are reported when the check is built.

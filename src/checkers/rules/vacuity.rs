@@ -22,15 +22,15 @@ use crate::{
         },
         time::Duration,
     },
-    blueprint::{
+    engine::sim::runner::Catalog,
+    sql::{self, Constraints, Contradiction, Verb, intervals},
+    vocabulary::blueprint::{
         Blueprint,
         actions::{Action, ActionKind},
         architecture::ComponentKind,
         events::EventKind,
         or_intended,
     },
-    engine::sim::runner::Catalog,
-    sql::{self, Constraints, Contradiction, Verb, intervals},
 };
 
 /// A position, what follows the rule's name in the message, and the fix.

@@ -20,9 +20,9 @@ use crate::{
             verdicts::{check_result, liveness_result, pluralize},
             wording::witness,
         },
+        trackers::ledgers::LedgerTracker,
     },
     engine::events::custom::CustomType as _,
-    trackers::ledgers::LedgerTracker,
     vocabulary::patterns::{Credited, Debited, LostDisk, Resumes, RollsBack},
 };
 

@@ -22,12 +22,12 @@ pub(crate) use outcome::{Answer, Outcome, Paths, Role, Variation};
 
 use crate::{
     base::{symbol::Symbol, text::plural::plural},
-    blueprint::schedule::{Schedule, SerialOrder},
     checkers::{
         Finding, FindingKind, Verdict, check_result, ensure, prelude::*, resolve_citations,
         support::evidence::is_fault_free, witness,
     },
     engine::observe::trace::finding::PermittingSetting,
+    vocabulary::blueprint::schedule::{Schedule, SerialOrder},
 };
 use std::sync::Arc;
 

@@ -17,9 +17,9 @@ use crate::{
             verdicts::{check_result, pluralize},
             wording::{round_times, witness},
         },
+        trackers::restores::{Restore, RestoreTracker},
     },
     engine::events::custom::CustomType as _,
-    trackers::restores::{Restore, RestoreTracker},
     vocabulary::patterns::{Debited, LostDisk, RestoreBegins, RestoreEnds, RollsBack},
 };
 

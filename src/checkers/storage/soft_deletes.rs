@@ -26,9 +26,9 @@ use crate::{
             verdicts::{check_result, liveness_result, pluralize},
             wording::witness,
         },
+        trackers::registers::RegisterTracker,
     },
     engine::events::facts::{Purged, RefersTo},
-    trackers::registers::RegisterTracker,
     vocabulary::sentences::describe_key,
 };
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-pub(crate) use crate::trackers::commit_scope::{CommitScope, CommitScopes};
+pub(crate) use crate::checkers::trackers::commit_scope::{CommitScope, CommitScopes};
 
 /// Returns the commit to which the node's report at `position` belongs, ignoring reports from
 /// before its last restart.

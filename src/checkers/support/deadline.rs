@@ -21,9 +21,10 @@ use crate::{
         order::Order as _,
         text::{decode::NamedValue, diagnostic::Diagnostic},
     },
-    checkers::{Finding, Verdict, prelude::*, support::wording::round_times},
+    checkers::{
+        Finding, Verdict, prelude::*, support::wording::round_times, trackers::simulated_until,
+    },
     engine::sim::runner::{RunSummary, StopReason},
-    trackers::simulated_until,
 };
 use std::collections::BTreeMap;
 

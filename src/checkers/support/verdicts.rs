@@ -5,7 +5,7 @@
 //!     for liveness, after faults have ended ──liveness_result──▶ the same, or Unknown
 //! ```
 //!
-//! Node state is tracked in [`crate::trackers`], which reports use as well.
+//! Node state is tracked in [`crate::checkers::trackers`], which reports use as well.
 
 use super::wording::{FAULTS_NEVER_ENDED, STOPPED_EARLY, witness};
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
 };
 use std::fmt::Write as _;
 
-pub use crate::trackers::transactions::{ByNode, FaultStatus, TxnTracker, TxnView};
+pub use crate::checkers::trackers::transactions::{ByNode, FaultStatus, TxnTracker, TxnView};
 
 /// Returns the sort key of a `Signal`: its time, then its event id.
 pub fn signal_order(signal: &Signal) -> impl Ord + use<> {

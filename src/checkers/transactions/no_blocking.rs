@@ -27,12 +27,12 @@ use crate::{
             verdicts::{check_result, pluralize},
             wording::{round_times, witness},
         },
+        trackers::{
+            prepared::{PreparedInterval, PreparedTracker},
+            simulated_until,
+        },
     },
     engine::events::facts::Vote,
-    trackers::{
-        prepared::{PreparedInterval, PreparedTracker},
-        simulated_until,
-    },
 };
 use std::sync::Arc;
 

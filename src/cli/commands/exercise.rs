@@ -35,15 +35,15 @@ use crate::{
             threads::{ThreadPool, thread_count},
         },
     },
-    course::{
+    linux::support::waiting::INTERRUPTED,
+    search::block::PanicCatcher,
+    teaching::course::{
         assess::assess,
         handout::HANDOUT_FILE,
         load::{Course, DEFINITION_FILE, Exercise},
         trial::RunEnvironment,
         verify::{PartOutcome, PartReport, RejectionReason, VerifyError, counterexample_trace},
     },
-    linux::support::waiting::INTERRUPTED,
-    search::block::PanicCatcher,
 };
 use clap::Subcommand;
 use std::path::{Path, PathBuf};

@@ -9,7 +9,7 @@
 use crate::{
     base::text::wrap::paragraph,
     cli::{Environment, exit, support::embedded},
-    manual::{
+    teaching::manual::{
         self, book, names_match,
         search::{HelpText, Listing, next_steps, search},
         topics,

@@ -34,20 +34,22 @@ use crate::{
             unoptimized,
         },
     },
-    diagnosis::regression,
     engine::untimed::{NotExplorable, TimerOrder},
-    explore::{
-        breadth_first::{Progress, SearchEnd, SearchOptions, Symmetry},
-        models::{self, Crashes, ModelParams},
-        scope::Omission,
-        world::{Budgets, Checks, ExploreError, ModelMode, Network, WorldOptions},
-    },
     linux::support::waiting::is_interrupted,
+    report::diagnosis::regression,
     scenario::{
         script::{DeliverySpec, MessageLine},
         write::Draft,
     },
-    search::export::export,
+    search::{
+        explore::{
+            breadth_first::{Progress, SearchEnd, SearchOptions, Symmetry},
+            models::{self, Crashes, ModelParams},
+            scope::Omission,
+            world::{Budgets, Checks, ExploreError, ModelMode, Network, WorldOptions},
+        },
+        export::export,
+    },
 };
 use budgets::Round;
 use clap::{

@@ -18,9 +18,9 @@ use crate::{
         prelude::*,
         support::{panics::catch_panic, threads::with_time_limit},
     },
-    editor,
     engine::sim::cancel::CANCELLED_MESSAGE,
     scenario::registry::Registry,
+    teaching::editor,
 };
 use lsp_server::{ErrorCode, Message, Notification, Request};
 use serde_json::{Value, json};

@@ -36,8 +36,8 @@ use crate::{
         support::{file_io, lookup::find, shell::shell_path},
     },
     engine::sim::runner::ProtocolFactory,
-    manual::names_match,
     protocols::{ENGINE, PROCESS, SERVERS},
+    teaching::manual::names_match,
 };
 use clap::Subcommand;
 use std::path::PathBuf;

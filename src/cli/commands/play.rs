@@ -33,13 +33,13 @@ use crate::{
         },
     },
     linux::support::waiting::is_interrupted,
-    playground::{Backend, SeedText, Subject, files::file},
     report::json::SCHEMA,
     scenario::load::edit,
     search::{
         shrink::CapturedRun,
         summary::{program_flags, set_program_flags},
     },
+    teaching::playground::{Backend, SeedText, Subject, files::file},
 };
 use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},

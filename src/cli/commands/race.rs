@@ -14,8 +14,6 @@ mod progress;
 
 use crate::{
     base::text::source::{EditedText, SyntaxTree},
-    blocks::program::runs_begun,
-    blueprint::schedule::SerialOrder,
     checkers::{serial::Damage, support::verdicts::violated_properties},
     cli::{
         Format,
@@ -29,8 +27,9 @@ use crate::{
             threads::{ThreadPool, thread_count},
         },
     },
-    diagnosis::regression::search_comment,
     linux::support::waiting::{INTERRUPTED, is_interrupted},
+    protocols::blocks::program::runs_begun,
+    report::diagnosis::regression::search_comment,
     scenario::{
         load::{Override, load, rewrite},
         run::PANIC,
@@ -42,6 +41,7 @@ use crate::{
         shrink::CapturedRun,
         summary::{program_flags, shell_quote},
     },
+    vocabulary::blueprint::schedule::SerialOrder,
 };
 use finding::Finding;
 use progress::Progress;

@@ -20,7 +20,6 @@ use crate::{
         text::{plural::plural, sanitize::sanitize},
         time::Time,
     },
-    blueprint::coverage::situations::Situations,
     checkers::Verdict,
     cli::{
         Format,
@@ -77,6 +76,7 @@ use crate::{
         sweep_stats::NONDETERMINISM,
         verdict::{is_checker_panic, is_internal_panic, panicked_invariant},
     },
+    vocabulary::blueprint::coverage::situations::Situations,
 };
 use indicatif::ProgressBar;
 use std::{

@@ -24,12 +24,12 @@ use crate::{
             shell::shell_path,
         },
     },
-    diagnosis::{
+    linux::support::waiting::is_interrupted,
+    report::diagnosis::{
         SelectionError, choose_fingerprint,
         regression::{self, Origin, Strength},
         shrunk::{self, format_reduced_counts, format_remaining, format_sizes, not_minimal_note},
     },
-    linux::support::waiting::is_interrupted,
     scenario::registry::Registry,
     search::{
         fingerprint::{Fingerprint, PANIC},

@@ -21,11 +21,11 @@ use crate::{
             threads::{ThreadPool, thread_count},
         },
     },
-    diagnosis::{
+    linux::support::waiting::{INTERRUPTED, is_interrupted},
+    report::diagnosis::{
         regression::guard_of_failure,
         why::{Commands, Report, Surface, explain},
     },
-    linux::support::waiting::{INTERRUPTED, is_interrupted},
     scenario::load::{edit, load},
     search::why::{Experimenter, FailingRun, GuardWriter},
 };

@@ -20,17 +20,17 @@ use crate::{
         plural::plural,
         source::{EditedText, PathError, Span, SyntaxTree},
     },
-    blueprint::server::Server,
     checkers::rules::{RuleSet, check_file, parse_file},
     cli::{Format, prelude::*},
     linux::support::waiting::is_interrupted,
-    manual::setting_paths::full_paths,
     scenario::{
         load::{LoadError, edit, load},
         missing_program, rules_file,
         schema_files::EmbeddedFile,
     },
     search::recording::RecordedRun,
+    teaching::manual::setting_paths::full_paths,
+    vocabulary::blueprint::server::Server,
 };
 use std::path::{Path, PathBuf};
 

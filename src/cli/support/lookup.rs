@@ -18,7 +18,7 @@ use super::{
 use crate::base::order::Order as _;
 use crate::{
     base::text::{diagnostic::suggest, wrap::paragraph},
-    manual::search::scenarios_of,
+    teaching::manual::search::scenarios_of,
 };
 use std::path::{Path, PathBuf};
 

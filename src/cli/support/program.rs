@@ -11,7 +11,7 @@
 pub(crate) mod child;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-use crate::cli::tracer;
+use crate::linux::tracer;
 use crate::{
     base::time::Duration,
     engine::api::{

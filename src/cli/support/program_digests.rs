@@ -14,7 +14,7 @@ use crate::{
         table::Set,
         text::{plural::join_with_and, sanitize::sanitize},
     },
-    blocks::traced::TracedProgram,
+    protocols::blocks::traced::TracedProgram,
     scenario::run::Run,
 };
 

@@ -15,10 +15,10 @@
 
 use crate::{
     base::{symbol::interned_bytes, table::Table},
-    blocks::program::release_child,
     cli::{exit::Code, support::watchdog::watched},
     engine::sim::cancel::{has_stopped, set_stop_check},
     linux::support::waiting::{Deadline, INTERRUPTED, is_interrupted},
+    protocols::blocks::program::release_child,
     search::sweep::{JobExecutor, JobFn, WorkerStopReason},
 };
 use signal_hook::{

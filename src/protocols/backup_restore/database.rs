@@ -12,9 +12,11 @@
 use super::{BackupId, BackupPart, LedgerRow, Side, Timeline, Transfer};
 use crate::{
     base::{debug_text::debug_text, table::Set},
-    blocks::channel::{Incoming, Outgoing},
     engine::events::custom::CustomType as _,
-    protocols::prelude::*,
+    protocols::{
+        blocks::channel::{Incoming, Outgoing},
+        prelude::*,
+    },
     vocabulary::patterns,
 };
 use serde::{Deserialize, Serialize};

@@ -13,8 +13,10 @@ use super::{
     settings::Method,
 };
 use crate::{
-    base::text::plural::plural, blocks::channel::Outgoing, engine::events::custom::CustomType as _,
-    protocols::prelude::*, vocabulary::patterns::LostDisk,
+    base::text::plural::plural,
+    engine::events::custom::CustomType as _,
+    protocols::{blocks::channel::Outgoing, prelude::*},
+    vocabulary::patterns::LostDisk,
 };
 use serde::Serialize;
 

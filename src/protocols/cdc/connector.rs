@@ -5,7 +5,7 @@
 //! ```
 
 use super::*;
-use crate::{base::debug_text::unpacked, blocks::broker::Notation};
+use crate::{base::debug_text::unpacked, protocols::blocks::broker::Notation};
 
 /// The connector handles one batch at a time: read, publish, store the offset, request the next.
 impl Connector {

@@ -9,14 +9,16 @@
 
 use super::settings::{Capture, Config, OnTruncatedLog, PartitionBy, SchemaHandling};
 use crate::{
-    blocks::{
-        broker::{self, UnreadPolicy},
-        database,
-    },
     engine::api::guarantees::{
         CRASH_LOOP, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence,
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            broker::{self, UnreadPolicy},
+            database,
+        },
+        prelude::*,
+    },
 };
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {

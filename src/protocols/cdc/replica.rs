@@ -16,9 +16,9 @@ use super::{
     Ctx, Event, Message, Record, ReplicaRow, RowChange, Schema, Step,
     settings::{BROKER, Config, SchemaHandling},
 };
-use crate::{
+use crate::protocols::{
     blocks::broker::{self, Batch, Consumer, Delivery, Position},
-    protocols::prelude::*,
+    prelude::*,
 };
 use serde::Serialize;
 

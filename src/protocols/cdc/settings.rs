@@ -14,11 +14,13 @@
 
 use crate::{
     base::settings::Described as _,
-    blocks::{
-        broker::{self, GroupId, Partition, ProducerConfig, ProducerId, TopicId},
-        database,
+    protocols::{
+        blocks::{
+            broker::{self, GroupId, Partition, ProducerConfig, ProducerId, TopicId},
+            database,
+        },
+        prelude::*,
     },
-    protocols::prelude::*,
 };
 use serde::{Deserialize, Serialize};
 

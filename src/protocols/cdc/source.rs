@@ -24,13 +24,15 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
-    blocks::database::{
-        self, ChangeStreamError, Commit, Database, Key, Retention, TransactionError,
-        TransactionState, Version,
-        polling::{poll_note, stamp},
-    },
     engine::api::context::Delay,
-    protocols::prelude::*,
+    protocols::{
+        blocks::database::{
+            self, ChangeStreamError, Commit, Database, Key, Retention, TransactionError,
+            TransactionState, Version,
+            polling::{poll_note, stamp},
+        },
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

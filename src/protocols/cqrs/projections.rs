@@ -17,8 +17,10 @@
 use super::{Ctx, Step, TimedEvent};
 use crate::{
     base::debug_text::debug_text,
-    blocks::{bank_account::Kind, event_log::StoredEvent},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{bank_account::Kind, event_log::StoredEvent},
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
 

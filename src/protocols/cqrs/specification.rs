@@ -10,11 +10,13 @@
 
 use super::{TimedEvent, projections::ViewKind};
 use crate::{
-    blocks::{
-        bank_account::{Kind, specification::expected_change},
-        event_log::StoredEvent,
+    protocols::{
+        blocks::{
+            bank_account::{Kind, specification::expected_change},
+            event_log::StoredEvent,
+        },
+        prelude::*,
     },
-    protocols::prelude::*,
     vocabulary::patterns::{Adds, Projects},
 };
 

@@ -18,12 +18,14 @@ use super::{
     settings::{ResultCaching, Update, ViewPlacement},
 };
 use crate::{
-    blocks::{
-        bank_account::{Command, Event, LATEST_SCHEMA, State},
-        event_log::StoredEvent,
-    },
     engine::api::protocol::Protocol as _,
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            bank_account::{Command, Event, LATEST_SCHEMA, State},
+            event_log::StoredEvent,
+        },
+        prelude::*,
+    },
     vocabulary::patterns::Shows,
 };
 

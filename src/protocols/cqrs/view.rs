@@ -18,9 +18,8 @@ use super::{
 };
 use crate::{
     base::{debug_text::debug_text, text::plural::plural},
-    blocks::event_log::StoredEvent,
     engine::api::protocol::Protocol as _,
-    protocols::prelude::*,
+    protocols::{blocks::event_log::StoredEvent, prelude::*},
     vocabulary::patterns::Shows,
 };
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@
 //! ```
 
 use super::{Event, Message, Record, RowChange, Schema};
-use crate::blocks::broker::{change_caption, list_caption};
+use crate::protocols::blocks::broker::{change_caption, list_caption};
 use std::any::Any;
 
 pub(super) fn caption(payload: &dyn Any, _: &[String]) -> Option<String> {

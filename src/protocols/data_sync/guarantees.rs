@@ -9,11 +9,13 @@
 
 use super::settings::{Column, Config, SyncMethod};
 use crate::{
-    blocks::broker::{Retention, UnreadPolicy},
     engine::api::guarantees::{
         CRASH_LOOP, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence,
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::broker::{Retention, UnreadPolicy},
+        prelude::*,
+    },
 };
 
 /// The longest configured lag for which convergence is still guaranteed.

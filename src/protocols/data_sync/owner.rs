@@ -20,15 +20,17 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    blocks::{
-        broker::PublishAck,
-        database::{
-            Commit, Database, Retention, Version,
-            polling::{poll_note, stamp},
-        },
-    },
     engine::api::context::Delay,
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            broker::PublishAck,
+            database::{
+                Commit, Database, Retention, Version,
+                polling::{poll_note, stamp},
+            },
+        },
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

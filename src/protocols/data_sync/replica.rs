@@ -16,9 +16,9 @@ use super::{
     Ctx, Cursor, Event, Message, ReadPosition, Record, RowChange, Schema, Step, Timer,
     settings::{Config, OWNER, SyncMethod},
 };
-use crate::{
+use crate::protocols::{
     blocks::broker::{self, Batch, Consumer, Delivery, Partition},
-    protocols::prelude::*,
+    prelude::*,
 };
 use serde::Serialize;
 

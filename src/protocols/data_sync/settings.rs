@@ -11,12 +11,12 @@
 //!
 //! Limits: three replicas at most.
 
-use crate::{
+use crate::protocols::{
     blocks::{
         broker::{self, GroupId, ProducerConfig, ProducerId, TopicId},
         database::Version,
     },
-    protocols::prelude::*,
+    prelude::*,
 };
 use serde::Deserialize;
 

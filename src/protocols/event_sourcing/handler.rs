@@ -18,12 +18,14 @@ use super::{
     settings::Aggregates, store::AppendRequest, time_travel::Millis,
 };
 use crate::{
-    blocks::{
-        bank_account::{Command, Event, State},
-        event_log::StoredEvent,
-    },
     engine::{api::context::Delay, events::custom::CustomType},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            bank_account::{Command, Event, State},
+            event_log::StoredEvent,
+        },
+        prelude::*,
+    },
     vocabulary::patterns::{AddsUp, BalanceAsOf, BalanceAt, StoodAt},
 };
 use serde::Serialize;

@@ -22,9 +22,11 @@
 use super::{Ctx, EventSourcing, Message, Record, STORE, Step, Timer, time_travel::Millis};
 use crate::{
     base::debug_text::debug_text,
-    blocks::{bank_account::Event, event_log::StoredEvent},
     engine::api::protocol::Protocol as _,
-    protocols::prelude::*,
+    protocols::{
+        blocks::{bank_account::Event, event_log::StoredEvent},
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
 

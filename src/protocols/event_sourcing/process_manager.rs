@@ -17,12 +17,14 @@ use super::{
     handler::{AccountRequest, PendingRequest, ReplyTo, command_id, transfer_id},
 };
 use crate::{
-    blocks::{
-        bank_account::{Command, Event, Kind},
-        event_log::StoredEvent,
-    },
     engine::api::{context::Delay, protocol::Protocol as _},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            bank_account::{Command, Event, Kind},
+            event_log::StoredEvent,
+        },
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

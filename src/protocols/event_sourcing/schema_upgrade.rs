@@ -14,9 +14,11 @@
 
 use super::{Ctx, EventSourcing, Record, Step, Timer, settings::Conversion};
 use crate::{
-    blocks::bank_account::{Event, LATEST_SCHEMA},
     engine::api::protocol::Protocol as _,
-    protocols::prelude::*,
+    protocols::{
+        blocks::bank_account::{Event, LATEST_SCHEMA},
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

@@ -17,8 +17,8 @@
 use super::{Ctx, EventSourcing, Message, Record, Step};
 use crate::{
     base::debug_text::debug_text,
-    blocks::bank_account::{State, Status},
     engine::api::protocol::Protocol as _,
+    protocols::blocks::bank_account::{State, Status},
 };
 use serde::{Deserialize, Serialize};
 

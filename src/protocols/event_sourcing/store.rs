@@ -18,12 +18,14 @@ use super::{
 };
 use crate::{
     base::debug_text::debug_text,
-    blocks::{
-        bank_account::{Event, Kind},
-        event_log::StoredEvent,
-    },
     engine::api::{context::Delay, protocol::Protocol as _},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            bank_account::{Event, Kind},
+            event_log::StoredEvent,
+        },
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use super::{
     Charge, KeyLookup, KeyRow, LeaseStatus, Message, Outcome, Record, Reply, Row, Statement,
     StatementResult, Timer,
 };
-use crate::blocks::{
+use crate::protocols::blocks::{
     database,
     rpc::Message::{Request, Response},
 };

@@ -13,8 +13,10 @@
 use super::{Charge, Ctx, Outcome, Record, Reply, Step, Timer};
 use crate::{
     base::table::DenseMap,
-    blocks::rpc::{self, AbandonReason, Caller, CompletedCall, Steps},
-    protocols::prelude::*,
+    protocols::{
+        blocks::rpc::{self, AbandonReason, Caller, CompletedCall, Steps},
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

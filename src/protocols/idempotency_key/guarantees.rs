@@ -9,11 +9,10 @@
 use super::settings::{ChargeLocation, Config, KeyStorage, ProviderKeys};
 use crate::{
     base::quantity::Probability,
-    blocks::dedup_cache::DedupWindow,
     engine::api::guarantees::{
         CLIENT_LOSS, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence,
     },
-    protocols::prelude::*,
+    protocols::{blocks::dedup_cache::DedupWindow, prelude::*},
 };
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {

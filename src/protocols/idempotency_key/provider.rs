@@ -15,11 +15,13 @@
 use super::{Charge, Ctx, Outcome, Record, Reply, Step, settings::ProviderKeys};
 use crate::{
     base::debug_text::debug_text,
-    blocks::{
-        dedup_cache::{DedupCache, DedupWindow},
-        rpc,
+    protocols::{
+        blocks::{
+            dedup_cache::{DedupCache, DedupWindow},
+            rpc,
+        },
+        prelude::*,
     },
-    protocols::prelude::*,
 };
 use serde::{Deserialize, Serialize};
 

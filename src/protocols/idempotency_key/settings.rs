@@ -13,8 +13,10 @@
 
 use crate::{
     base::{quantity::Probability, settings::Described as _},
-    blocks::{dedup_cache::DedupWindow, rpc},
-    protocols::prelude::*,
+    protocols::{
+        blocks::{dedup_cache::DedupWindow, rpc},
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
 

@@ -21,8 +21,10 @@ use super::{
 };
 use crate::{
     base::table::Set,
-    blocks::database::{self, Database, Retention, Transaction, Version},
-    protocols::prelude::*,
+    protocols::{
+        blocks::database::{self, Database, Retention, Transaction, Version},
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

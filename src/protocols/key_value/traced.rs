@@ -20,7 +20,6 @@ use super::{
 };
 use crate::{
     base::settings::Described as _,
-    blocks::{program::fail_seed, traced::TracedRun},
     engine::{
         api::{
             context,
@@ -31,7 +30,10 @@ use crate::{
         },
         sim::limits::MemoryLimit,
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::{program::fail_seed, traced::TracedRun},
+        prelude::*,
+    },
 };
 use driver::Driver;
 use serde::Serialize;

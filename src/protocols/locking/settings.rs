@@ -5,7 +5,10 @@
 //! ```
 
 use super::STORE;
-use crate::{base::settings::Described as _, blocks::rpc::Jitter, protocols::prelude::*};
+use crate::{
+    base::settings::Described as _,
+    protocols::{blocks::rpc::Jitter, prelude::*},
+};
 use serde::Deserialize;
 
 crate::settings! {

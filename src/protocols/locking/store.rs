@@ -15,10 +15,12 @@ use super::{
 };
 use crate::{
     base::{debug_text::debug_state, ids::TxnId},
-    blocks::database::{LockOutcome, Mode},
     engine::api::protocol::Protocol as _,
     engine::observe::work::LockWait,
-    protocols::prelude::*,
+    protocols::{
+        blocks::database::{LockOutcome, Mode},
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

@@ -15,12 +15,14 @@ use super::{
 };
 use crate::{
     base::{debug_text::debug_state, model_version::Correction},
-    blocks::{
-        database::Mode,
-        rpc::{self, Retry},
-    },
     engine::api::context::Delay,
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            database::Mode,
+            rpc::{self, Retry},
+        },
+        prelude::*,
+    },
 };
 use serde::Serialize;
 

@@ -21,8 +21,10 @@
 
 use crate::{
     base::{debug_text::debug_text, table::Set},
-    blocks::version_vector::{Tag, VersionVector},
-    protocols::prelude::*,
+    protocols::{
+        blocks::version_vector::{Tag, VersionVector},
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
 

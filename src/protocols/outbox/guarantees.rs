@@ -11,14 +11,16 @@ use super::settings::{
     AckPolicy, Config, Cursor, DualOrder, Publish, RelayAssignment, SlowTransactions,
 };
 use crate::{
-    blocks::{
-        broker::{Producers, Retention, UnreadPolicy},
-        dedup_cache::DedupWindow,
-    },
     engine::api::guarantees::{
         CLIENT_RETRIES, CRASH_LOOP, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence,
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            broker::{Producers, Retention, UnreadPolicy},
+            dedup_cache::DedupWindow,
+        },
+        prelude::*,
+    },
 };
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {

@@ -21,8 +21,10 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    blocks::database::{ChangeStreamError, Commit, Version},
-    protocols::prelude::*,
+    protocols::{
+        blocks::database::{ChangeStreamError, Commit, Version},
+        prelude::*,
+    },
 };
 
 /// An outbox row as `(cursor position, row id, event)`.

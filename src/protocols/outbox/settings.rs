@@ -16,12 +16,14 @@
 
 use crate::{
     base::{quantity::Probability, settings::Described as _},
-    blocks::{
-        broker::{self, GroupId, Partition, ProducerConfig, ProducerId, Producers, TopicId},
-        dedup_cache::DedupWindow,
-    },
     engine::api::declarations::Heartbeat,
-    protocols::prelude::*,
+    protocols::{
+        blocks::{
+            broker::{self, GroupId, Partition, ProducerConfig, ProducerId, Producers, TopicId},
+            dedup_cache::DedupWindow,
+        },
+        prelude::*,
+    },
 };
 use serde::Deserialize;
 

@@ -24,9 +24,8 @@ use super::{
 };
 use crate::{
     base::{model_version::Correction, order::Order as _},
-    blocks::database::Version,
     engine::api::protocol::{Step as _, StepInfo},
-    protocols::prelude::*,
+    protocols::{blocks::database::Version, prelude::*},
 };
 use serde::Serialize;
 

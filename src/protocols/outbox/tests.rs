@@ -10,8 +10,8 @@
 use super::*;
 use crate::{
     base::time::Duration,
-    blocks::broker::{Message as ToBroker, Offset},
     engine::api::test_bench::{Bench, BenchEffect, EffectOf},
+    protocols::blocks::broker::{Message as ToBroker, Offset},
 };
 use settings::Cursor;
 

@@ -14,9 +14,11 @@ use super::{
 };
 use crate::{
     base::symbol::intern,
-    blocks::program::json::{self, Object, unknown},
     engine::events::named::{EventValue, TEXT_BYTES_MAX},
-    protocols::prelude::*,
+    protocols::{
+        blocks::program::json::{self, Object, unknown},
+        prelude::*,
+    },
 };
 use serde_json::Value;
 

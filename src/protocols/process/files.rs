@@ -10,8 +10,8 @@
 use super::Ctx;
 use crate::{
     base::table::Table,
-    blocks::program::json::{Object, from_hex, quote, to_hex, unknown},
     engine::api::disk_handle::FileHandle,
+    protocols::blocks::program::json::{Object, from_hex, quote, to_hex, unknown},
 };
 use serde_json::Value;
 use std::io::{self, ErrorKind};

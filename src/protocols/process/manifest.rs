@@ -9,11 +9,11 @@
 use crate::base::order::Order as _;
 use crate::{
     base::symbol::intern,
-    blocks::program::json::{self, Object},
     engine::{
         api::{declarations::Declarations, protocol::StepInfo},
         events::named::{EventSchema, PRINT_EVENT},
     },
+    protocols::blocks::program::json::{self, Object},
 };
 use std::collections::BTreeSet;
 

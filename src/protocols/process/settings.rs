@@ -18,9 +18,11 @@ use crate::{
         settings::Described as _,
         text::diagnostic::{Code, Diagnostic},
     },
-    blocks::program::{Program, json::unknown},
     engine::api::{declarations::LoadContext, protocol::Protocol as _},
-    protocols::prelude::*,
+    protocols::{
+        blocks::program::{Program, json::unknown},
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::fmt;
 
-pub use crate::blocks::version_vector::{Tag, VersionVector};
+pub use crate::protocols::blocks::version_vector::{Tag, VersionVector};
 
 /// The policy for concurrent versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,8 +9,10 @@
 
 use crate::{
     base::{sampler::Distribution, settings::Described as _},
-    blocks::rpc::{self, Hedge, Retry},
-    protocols::prelude::*,
+    protocols::{
+        blocks::rpc::{self, Hedge, Retry},
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
 

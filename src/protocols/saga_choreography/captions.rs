@@ -9,8 +9,8 @@
 use super::{Config, Event, LocalTxn, Message, Record, StepEvent, local_txn::StepOutcome};
 use crate::{
     base::ids::NodeId,
-    blocks::broker,
     engine::observe::work::{Announcement, Work},
+    protocols::blocks::broker,
 };
 use std::any::Any;
 

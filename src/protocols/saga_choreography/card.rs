@@ -8,8 +8,8 @@ use super::{
     settings::{Config, ROOT},
 };
 use crate::{
-    blocks::broker::Broker,
     engine::api::card::{Card, CardCell, Tone},
+    protocols::blocks::broker::Broker,
     vocabulary::orders::saga_outcome_label,
 };
 

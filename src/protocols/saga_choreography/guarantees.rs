@@ -8,9 +8,11 @@
 
 use super::settings::Config;
 use crate::{
-    blocks::broker::{Retention, UnreadPolicy},
     engine::api::guarantees::{DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
-    protocols::prelude::*,
+    protocols::{
+        blocks::broker::{Retention, UnreadPolicy},
+        prelude::*,
+    },
 };
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {

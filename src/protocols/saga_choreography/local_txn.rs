@@ -18,9 +18,8 @@ use super::{
 };
 use crate::{
     base::debug_text::debug_text,
-    blocks::broker::Position,
     engine::events::facts::{SagaOutcome, StepKind},
-    protocols::prelude::*,
+    protocols::{blocks::broker::Position, prelude::*},
 };
 use serde::{Deserialize, Serialize};
 

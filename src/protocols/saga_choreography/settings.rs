@@ -21,9 +21,11 @@
 use super::{EventKind, StepEvent};
 use crate::{
     base::{quantity::Probability, settings::Described as _},
-    blocks::broker::{self, GroupId, ProducerConfig, ProducerId, TopicId},
     engine::events::facts::StepKind,
-    protocols::prelude::*,
+    protocols::{
+        blocks::broker::{self, GroupId, ProducerConfig, ProducerId, TopicId},
+        prelude::*,
+    },
     vocabulary::{
         orders::PLACE_ORDER_REQUEST,
         saga_outline::{SagaOutline, StepOutline},

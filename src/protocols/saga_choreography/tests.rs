@@ -8,8 +8,8 @@
 
 use super::*;
 use crate::{
-    blocks::broker::{Message as ToBroker, Offset},
     engine::api::test_bench::{Bench, BenchEffect, EffectOf},
+    protocols::blocks::broker::{Message as ToBroker, Offset},
 };
 
 type Effect = EffectOf<SagaChoreography>;

@@ -14,7 +14,7 @@ use super::{
     journal::{Direction, StepState},
     settings::{Config, Plan, Recovery},
 };
-use crate::blocks::rpc::{self, CallId, CallOutcome, CompletedCall};
+use crate::protocols::blocks::rpc::{self, CallId, CallOutcome, CompletedCall};
 use serde::{Deserialize, Serialize};
 
 /// Whether a call executes a step, compensates it or releases its locks.

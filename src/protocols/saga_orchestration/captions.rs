@@ -10,7 +10,7 @@ use super::{
     formatting::{direction_text, state_text},
     journal::{Row, Saga, StepState},
 };
-use crate::blocks::{database, rpc};
+use crate::protocols::blocks::{database, rpc};
 use std::any::Any;
 
 pub(super) fn caption(payload: &dyn Any, steps: &[String]) -> Option<String> {

@@ -15,8 +15,8 @@ use super::{
     journal::{Direction, EndState, Row, Saga, StepState},
 };
 use crate::{
-    blocks::{database, rpc::CallId},
     engine::events::facts::SagaOutcome,
+    protocols::blocks::{database, rpc::CallId},
 };
 use std::fmt::{Debug, Formatter, Result};
 

@@ -8,9 +8,11 @@
 
 use super::settings::{Config, Recovery, Update};
 use crate::{
-    blocks::rpc::{self, Budget},
     engine::api::guarantees::{DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
-    protocols::prelude::*,
+    protocols::{
+        blocks::rpc::{self, Budget},
+        prelude::*,
+    },
 };
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {

@@ -10,9 +10,11 @@
 
 use super::{Ctx, Orchestrator, Order, Step, StepId, settings::Plan};
 use crate::{
-    blocks::database::{self, Key},
     engine::events::facts::{SagaOutcome, StepKind},
-    protocols::prelude::*,
+    protocols::{
+        blocks::database::{self, Key},
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
 

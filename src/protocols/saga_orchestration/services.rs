@@ -19,9 +19,11 @@ use super::{
     settings::{Action, Config, Plan, RefusalRule, Update},
 };
 use crate::{
-    blocks::database::{self, Database, Retention, Transaction},
     engine::events::facts::StepKind,
-    protocols::prelude::*,
+    protocols::{
+        blocks::database::{self, Database, Retention, Transaction},
+        prelude::*,
+    },
     vocabulary::sentences::shop_balance,
 };
 use serde::{Deserialize, Serialize};

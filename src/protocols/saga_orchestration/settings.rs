@@ -18,9 +18,8 @@
 
 use crate::{
     base::{quantity::Probability, settings::Described as _},
-    blocks::rpc,
     engine::events::facts::StepKind,
-    protocols::prelude::*,
+    protocols::{blocks::rpc, prelude::*},
 };
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;

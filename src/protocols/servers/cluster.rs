@@ -14,13 +14,12 @@ use super::{
 };
 use crate::{
     base::ids::ClientId,
-    blocks::traced::TracedRun,
     engine::{
         api::host_tracer::{Body, HostAction, Segment},
         hosts::{self, HostEvent, Parcel},
         network::Endpoint,
     },
-    protocols::prelude::*,
+    protocols::{blocks::traced::TracedRun, prelude::*},
 };
 use std::collections::{BTreeMap, VecDeque};
 

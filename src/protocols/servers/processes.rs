@@ -20,7 +20,6 @@ use crate::{
         digest::digest,
         text::sanitize::{sanitize, sanitize_lines},
     },
-    blocks::{program::fail_seed, traced::TracedRun},
     engine::{
         api::{
             host_tracer::{HostAction, HostClocks, HostReport, HostSpec, HostStep, Line, Segment},
@@ -32,7 +31,10 @@ use crate::{
         sim::limits::MemoryLimit,
         storage::disk::FileTree,
     },
-    protocols::prelude::*,
+    protocols::{
+        blocks::{program::fail_seed, traced::TracedRun},
+        prelude::*,
+    },
     vocabulary::servers::EXIT,
 };
 

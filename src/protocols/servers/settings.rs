@@ -6,9 +6,11 @@
 use super::{STEPS, admin::TimedAdminRequest, log_events::Pattern};
 use crate::{
     base::{fields::NameMap, settings::Described as _},
-    blocks::traced::{AdminRequest, TracedProgram},
     engine::{api::declarations::LoadContext, events::named::PRINT_EVENT},
-    protocols::prelude::*,
+    protocols::{
+        blocks::traced::{AdminRequest, TracedProgram},
+        prelude::*,
+    },
     vocabulary::servers,
 };
 use serde::{Deserialize, Deserializer};

@@ -8,7 +8,7 @@ use super::{
     Message, Timer,
     data::{Order, Reply, Statement},
 };
-use crate::blocks::{broker::list_caption, rpc};
+use crate::protocols::blocks::{broker::list_caption, rpc};
 use std::any::Any;
 
 pub(super) fn caption(payload: &dyn Any, _: &[String]) -> Option<String> {

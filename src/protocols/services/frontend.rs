@@ -21,9 +21,11 @@ use super::{
     settings::{Fetch, PageConsistency, ReplicaPlacement, Source},
 };
 use crate::{
-    blocks::rpc::{self, Caller, CompletedCall, Steps},
     engine::events::custom::CustomValue,
-    protocols::prelude::*,
+    protocols::{
+        blocks::rpc::{self, Caller, CompletedCall, Steps},
+        prelude::*,
+    },
     vocabulary::patterns::{Browse, Composed, Displayed, Purchase, WriteOff},
 };
 use serde::Serialize;

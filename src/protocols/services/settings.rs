@@ -8,7 +8,10 @@
 //! The source is set per table, because stale prices may be acceptable when stale stock is not.
 
 use super::data::{BATCH_MAX, FIELDS, Field, ITEMS_MAX};
-use crate::{base::settings::Described as _, blocks::rpc, protocols::prelude::*};
+use crate::{
+    base::settings::Described as _,
+    protocols::{blocks::rpc, prelude::*},
+};
 use serde::Deserialize;
 use std::ops::Range;
 

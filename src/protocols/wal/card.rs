@@ -10,8 +10,8 @@
 use super::{Role, Wal, pages::Change};
 use crate::{
     base::ids::Lsn,
-    blocks::journal::{Entry, Survey},
     engine::api::card::{Card, CardCell, CardContext, Tone},
+    protocols::blocks::journal::{Entry, Survey},
 };
 
 pub(super) fn of(node: &Wal, context: &CardContext<'_, Wal>) -> Card {

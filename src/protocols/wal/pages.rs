@@ -15,10 +15,9 @@
 
 use crate::{
     base::{debug_text::debug_text, ids::Lsn},
-    blocks::journal::Verify,
     engine::storage::disk::SECTOR_BYTES,
     engine::storage::outcome::WriteName,
-    protocols::prelude::*,
+    protocols::{blocks::journal::Verify, prelude::*},
 };
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
@@ -219,7 +218,7 @@ pub(super) fn name_write(file: super::FileName, offset: u32, bytes: &[u8]) -> Op
             Some(WriteName::Numbered { noun: "page", plural: "pages", number })
         }
         super::CHECKPOINT_TMP_FILE => Some(WriteName::Single("the checkpoint")),
-        _ => crate::blocks::journal::name_frame(bytes),
+        _ => crate::protocols::blocks::journal::name_frame(bytes),
     }
 }
 

@@ -21,9 +21,11 @@ use super::{
 };
 use crate::{
     base::ids::Lsn,
-    blocks::journal::{self, Journal, RecoveredLog, Verify},
     engine::{observe::work::Work, storage::disk::SECTOR_BYTES},
-    protocols::prelude::*,
+    protocols::{
+        blocks::journal::{self, Journal, RecoveredLog, Verify},
+        prelude::*,
+    },
 };
 
 impl Wal {

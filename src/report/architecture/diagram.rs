@@ -12,7 +12,6 @@
 use super::layout::{BOX, Layout};
 use crate::{
     base::order::Order as _,
-    blueprint::architecture::{Architecture, Component, ComponentKind, Link, LinkKind},
     engine::faults::{FaultAction, script::RandomDecision},
     report::{
         event_format::symbol,
@@ -21,6 +20,7 @@ use crate::{
         svg::{PathKind, Point, point},
         text::{clip, display_width},
     },
+    vocabulary::blueprint::architecture::{Architecture, Component, ComponentKind, Link, LinkKind},
 };
 
 /// The markup that explains the lines and marks.

@@ -10,8 +10,8 @@
 //! by call depth was rejected, because it grows wider than a screen.
 
 use crate::{
-    blueprint::architecture::{Architecture, ComponentKind, Link, LinkKind},
     report::svg::{Point, point},
+    vocabulary::blueprint::architecture::{Architecture, ComponentKind, Link, LinkKind},
 };
 
 pub(super) const BOX: Point = point(128.0, 42.0);
@@ -168,7 +168,7 @@ fn curve(start: Point, end: Point, start_offset: f64, end_offset: f64) -> Vec<Po
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::blueprint::architecture::Component;
+    use crate::vocabulary::blueprint::architecture::Component;
     use ComponentKind::*;
 
     #[test]

@@ -9,8 +9,8 @@ use super::{
     layout::{BOX, Layout},
 };
 use crate::{
-    blueprint::architecture::{Component, ComponentKind, Link},
     report::{prelude::*, svg::Point},
+    vocabulary::blueprint::architecture::{Component, ComponentKind, Link},
 };
 use serde_json::{Value, json};
 

@@ -14,9 +14,9 @@
 use super::{Chart, cell};
 use crate::{
     base::ids::{OpId, TxnId},
-    causality::deadlocks::{Cycle, unbroken},
     engine::observe::work::LockWait,
     report::{
+        causality::deadlocks::{Cycle, unbroken},
         event_format::OperationFormatter,
         labels,
         picture::{Badge, CLEARANCE, Colour, FONT_SIZE, MARGIN, Picture, Width},

@@ -20,8 +20,12 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
-    causality::spans::{TimeSpan, simulated_until},
-    report::{labels, picture::FONT_SIZE, prelude::*},
+    report::{
+        causality::spans::{TimeSpan, simulated_until},
+        labels,
+        picture::FONT_SIZE,
+        prelude::*,
+    },
 };
 use plotters::{
     element::Text,

@@ -17,12 +17,12 @@ use super::{
     time_series::{self, Curve, Fill, Panel, TickLabels, age_path, curve_style, step_path},
 };
 use crate::{
+    checkers::trackers::logs::{LogLag, LogTracker},
     engine::events::facts::Fact,
     report::{
         prelude::*,
         text::{format_duration, plural},
     },
-    trackers::logs::{LogLag, LogTracker},
 };
 use std::fmt::Write as _;
 

@@ -20,12 +20,12 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
-    causality::spans::{KeyLock, TimeSpan, simulated_until},
     engine::events::{
         facts::{Fact, Vote},
         operations::Operation,
     },
     report::{
+        causality::spans::{KeyLock, TimeSpan, simulated_until},
         prelude::*,
         text::{format_duration, plural},
     },

@@ -16,6 +16,7 @@ use super::{
     time_series::{self, Curve, Fill, Panel, TickLabels, step_path},
 };
 use crate::{
+    checkers::trackers::{self, logs::LogTracker, sagas::SagaTimeline},
     engine::{
         events::{
             facts::{Fact, SagaOutcome},
@@ -25,7 +26,6 @@ use crate::{
         storage::effects::Exposure,
     },
     report::{prelude::*, text::plural},
-    trackers::{self, logs::LogTracker, sagas::SagaTimeline},
 };
 use std::{collections::BTreeSet, fmt::Write as _};
 

@@ -29,17 +29,16 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
+    checkers::trackers::{
+        copy_keys::full_copies,
+        copy_lags::{CommittedChange, CopyLags},
+        queues::{self, QueueTracker, QueueWait},
+    },
     engine::events::operations::Operation,
     report::{
         prelude::*,
         probes::GaugeSeries,
         text::{format_duration, plural},
-    },
-    trackers::{
-        copy_keys::full_copies,
-        copy_lags::CommittedChange,
-        copy_lags::CopyLags,
-        queues::{self, QueueTracker, QueueWait},
     },
 };
 use std::fmt::Write as _;

@@ -25,13 +25,11 @@ use super::{
     lanes,
     scene::{EVENT, Group, Item, Scene},
 };
-use crate::{
+use crate::report::{
     causality::spans::TimeSpan,
-    report::{
-        picture::{Colour, Picture, Width},
-        prelude::*,
-        text::plural,
-    },
+    picture::{Colour, Picture, Width},
+    prelude::*,
+    text::plural,
 };
 use replay::Replay;
 use std::fmt::Write as _;

@@ -18,12 +18,12 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
+    checkers::trackers::sagas::{SagaTimeline, StepEffect, sagas},
     engine::events::facts::SagaOutcome,
     report::{
         prelude::*,
         text::{format_duration, plural},
     },
-    trackers::sagas::{SagaTimeline, StepEffect, sagas},
 };
 use std::{cmp::Reverse, fmt::Write as _};
 

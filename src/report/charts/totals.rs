@@ -19,9 +19,11 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    causality::spans::simulated_until,
     engine::observe::counters::MessageCounts,
-    report::{labels, picture::FONT_SIZE, prelude::*, text::format_duration},
+    report::{
+        causality::spans::simulated_until, labels, picture::FONT_SIZE, prelude::*,
+        text::format_duration,
+    },
 };
 use plotters::{
     element::{PathElement, Text},

@@ -14,7 +14,6 @@ use crate::{
         order::Order as _,
         text::source::{SyntaxNode, SyntaxTree},
     },
-    causality::spans::{InDoubt, KeyLock, TimeSpan},
     checkers::CheckResult,
     engine::faults::{FaultClass, WrittenRule},
     engine::{
@@ -22,7 +21,11 @@ use crate::{
         faults::script::{InjectionPoint, RandomDecision},
         network::Endpoint,
     },
-    report::{event_format::OperationFormatter, prelude::*},
+    report::{
+        causality::spans::{InDoubt, KeyLock, TimeSpan},
+        event_format::OperationFormatter,
+        prelude::*,
+    },
     scenario::run::RuleReport,
 };
 use serde::Serialize;

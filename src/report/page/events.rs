@@ -11,9 +11,9 @@
 use super::strings::StringInterner;
 use crate::{
     base::ids::TxnId,
-    causality::spans::simulated_until,
     engine::{events::facts::Fact, faults::script::RandomDecision, network::Endpoint},
     report::{
+        causality::spans::simulated_until,
         event_format::{is_global, legend_label, symbol},
         prelude::*,
     },

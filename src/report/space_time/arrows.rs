@@ -12,12 +12,10 @@ use super::{
     layout::Layout,
     notes::Notes,
 };
-use crate::{
+use crate::report::{
     causality::trace::send_of,
-    report::{
-        prelude::*,
-        svg::{PathKind, Point, point},
-    },
+    prelude::*,
+    svg::{PathKind, Point, point},
 };
 
 /// Draws the messages whose delivery or loss is displayed.

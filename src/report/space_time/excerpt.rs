@@ -13,12 +13,16 @@ use super::{
     notes::{Notes, row_height},
 };
 use crate::{
-    causality::{
-        faults::{FaultKind, Faults},
-        trace::{arrival_of, causes, index_of, requests_at, send_of},
-    },
     engine::network::Endpoint,
-    report::{event_format::is_global, prelude::*, story::Story},
+    report::{
+        causality::{
+            faults::{FaultKind, Faults},
+            trace::{arrival_of, causes, index_of, requests_at, send_of},
+        },
+        event_format::is_global,
+        prelude::*,
+        story::Story,
+    },
 };
 
 /// The pixels for each of [`SpaceTimeOptions::rows_max`].

@@ -11,9 +11,9 @@
 use super::notes::{self, Line, Notes, row_height};
 use crate::{
     base::order::Order as _,
-    causality::spans::median_gap,
     engine::network::Endpoint,
     report::{
+        causality::spans::median_gap,
         event_format::is_global,
         prelude::*,
         text::{clip, display_width, sanitize},

@@ -11,9 +11,13 @@ use super::{
 };
 use crate::{
     base::payload_fields::{FieldValue, PayloadFields},
-    causality::{spans::LifelineStatus, trace::index_of},
     engine::events::operations::OpOutcome,
-    report::{event_format::OperationFormatter, prelude::*, svg::point},
+    report::{
+        causality::{spans::LifelineStatus, trace::index_of},
+        event_format::OperationFormatter,
+        prelude::*,
+        svg::point,
+    },
 };
 
 /// Returns the run's intervals, without doubts about transactions that no row mentions.

@@ -6,7 +6,6 @@
 //! ```
 
 use crate::{
-    causality::trace::index_of,
     checkers::{Citation, Finding, FindingKind, Witness},
     engine::{
         events::named::NamedEvent,
@@ -16,6 +15,7 @@ use crate::{
     },
     report::{
         architecture::partitioned_nodes,
+        causality::trace::index_of,
         event_format::describe_injection,
         prelude::*,
         text::{format_duration, sanitize, wrap_clipped},

@@ -56,8 +56,9 @@ fn the_focus_is_drawn_even_without_room_and_every_arrival_has_its_send() {
             let options = SpaceTimeOptions { rows_max, focus: Some(entry.event) };
             let selected = excerpt::select(&notes, story.as_ref(), options);
             assert!(selected.contains(&index), "{entry:?}");
-            let mut sends =
-                selected.iter().filter_map(|index| crate::causality::trace::send_of(&run, *index));
+            let mut sends = selected
+                .iter()
+                .filter_map(|index| crate::report::causality::trace::send_of(&run, *index));
             assert!(sends.all(|send| selected.contains(&send)), "{entry:?}");
         }
     }

@@ -13,13 +13,15 @@ use super::{
     step::{Mark, Shape},
 };
 use crate::{
-    causality::{
-        faults::node_at,
-        protocol::subjects::of_payload,
-        trace::{index_of, send_of},
-    },
     engine::network::Endpoint,
-    report::prelude::*,
+    report::{
+        causality::{
+            faults::node_at,
+            protocol::subjects::of_payload,
+            trace::{index_of, send_of},
+        },
+        prelude::*,
+    },
 };
 
 /// The length of a chain: enough to lead from one node to another through a coordinator or a broker.

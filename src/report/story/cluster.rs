@@ -17,14 +17,18 @@ mod trail;
 use super::{Story, and_list, events::Wording};
 use crate::{
     base::order::Order as _,
-    causality::{faults::Faults, trace::end_of},
     checkers::{CheckResult, Citation, Witness},
     engine::{
         events::operations::{OpOutcome, Operation},
         network::Endpoint,
         observe::trace::host_notes::{HostActivity, HostNote},
     },
-    report::{panic::shown_name, prelude::*, text::sanitize},
+    report::{
+        causality::{faults::Faults, trace::end_of},
+        panic::shown_name,
+        prelude::*,
+        text::sanitize,
+    },
 };
 
 /// A run with no more requests than these was written or shrunk for all of them.

@@ -6,11 +6,12 @@
 
 use super::step::Shape;
 use crate::{
-    blueprint::events::is_data,
-    causality::system::{activity::Activity, deliveries::of_job, executions::Execution},
     engine::observe::work::{Delivery, RequeueCause},
-    report::prelude::*,
-    vocabulary::sentences::describe_event,
+    report::{
+        causality::system::{activity::Activity, deliveries::of_job, executions::Execution},
+        prelude::*,
+    },
+    vocabulary::{blueprint::events::is_data, sentences::describe_event},
 };
 
 const fn describe(cause: RequeueCause) -> &'static str {

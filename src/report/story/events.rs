@@ -10,12 +10,6 @@ use super::{
 };
 use crate::{
     base::ids::{OpId, TxnId},
-    causality::{
-        faults::{Faults, node_at},
-        graph::Vertex,
-        protocol::ProtocolGraph,
-        trace::{end_of, reply_to},
-    },
     checkers::Citation,
     engine::{
         events::facts::Fact,
@@ -23,6 +17,12 @@ use crate::{
         observe::work::{Work, WorkNote},
     },
     report::{
+        causality::{
+            faults::{Faults, node_at},
+            graph::Vertex,
+            protocol::ProtocolGraph,
+            trace::{end_of, reply_to},
+        },
         event_format::OperationFormatter,
         prelude::*,
         text::{plural, wrap_clipped},

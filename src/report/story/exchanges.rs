@@ -14,17 +14,20 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
-    causality::{
-        faults::node_at,
-        graph::Place,
-        system::{
-            activity::{Activity, role_of},
-            executions::Performed,
-            versions::Version,
-        },
-    },
     engine::observe::work::{Work, WorkNote},
-    report::{prelude::*, text::format_duration},
+    report::{
+        causality::{
+            faults::node_at,
+            graph::Place,
+            system::{
+                activity::{Activity, role_of},
+                executions::Performed,
+                versions::Version,
+            },
+        },
+        prelude::*,
+        text::format_duration,
+    },
 };
 use std::collections::BTreeSet;
 

@@ -12,17 +12,21 @@ use super::{
     step::{ArrowStyle, Shape},
 };
 use crate::{
-    causality::{
-        faults::{Fault, FaultKind, node_at, sides},
-        graph::Path,
-        spans::Downtime,
-    },
     engine::{
         events::facts::Fact,
         faults::{DiskFault, FaultAction, FaultDuration},
         network::{Endpoint, LossReason, PartitionDirection},
     },
-    report::{event_format::describe_injection, prelude::*, text::format_duration},
+    report::{
+        causality::{
+            faults::{Fault, FaultKind, node_at, sides},
+            graph::Path,
+            spans::Downtime,
+        },
+        event_format::describe_injection,
+        prelude::*,
+        text::format_duration,
+    },
 };
 
 impl Wording<'_> {

@@ -19,15 +19,17 @@ use super::{
 };
 use crate::{
     base::{fields::Fields, symbol::Symbol},
-    causality::{
-        faults::{FaultKind, Faults, node_at},
-        graph::{EdgeKind, Place, Slice, Vertex},
-        protocol::ProtocolGraph,
-        system::activity::{Activity, Event, role_of},
-    },
     checkers::rules::EventTypes,
     engine::events::custom::ValueRole,
-    report::prelude::*,
+    report::{
+        causality::{
+            faults::{FaultKind, Faults, node_at},
+            graph::{EdgeKind, Place, Slice, Vertex},
+            protocol::ProtocolGraph,
+            system::activity::{Activity, Event, role_of},
+        },
+        prelude::*,
+    },
     scenario::findings::{event_at, value_at},
 };
 use std::sync::Arc;

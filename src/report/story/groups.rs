@@ -12,14 +12,16 @@
 use super::and_list;
 use crate::{
     base::symbol::Symbol,
-    blueprint::events::EventKind,
-    causality::system::{
-        SystemGraph,
-        activity::{Activity, Field, value_of},
-        citations::anchor,
-    },
     checkers::{Citation, Witness},
-    report::text::sanitize,
+    report::{
+        causality::system::{
+            SystemGraph,
+            activity::{Activity, Field, value_of},
+            citations::anchor,
+        },
+        text::sanitize,
+    },
+    vocabulary::blueprint::events::EventKind,
 };
 use std::collections::BTreeSet;
 

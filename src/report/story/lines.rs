@@ -9,8 +9,8 @@
 use super::Story;
 use crate::{
     base::text::plural::plural,
-    causality::protocol::Method,
     report::{
+        causality::protocol::Method,
         prelude::*,
         text::{display_width, wrap_clipped},
     },

@@ -10,14 +10,18 @@
 
 use super::{and_list, events::Wording, selection::Candidate, step::Shape};
 use crate::{
-    causality::{
-        LONG,
-        faults::{Fault, FaultKind},
-        graph::Vertex,
-    },
     engine::faults::FaultClass,
     engine::faults::script::{RandomDecision, TrafficKind},
-    report::{prelude::*, screen::format_fault, text::format_duration},
+    report::{
+        causality::{
+            LONG,
+            faults::{Fault, FaultKind},
+            graph::Vertex,
+        },
+        prelude::*,
+        screen::format_fault,
+        text::format_duration,
+    },
     scenario::run::RuleReport,
 };
 

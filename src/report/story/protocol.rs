@@ -15,20 +15,23 @@ use super::{
 };
 use crate::{
     base::ids::OpId,
-    causality::{
-        faults::{FaultKind, node_at},
-        graph::{EdgeKind, Path, Slice, Vertex},
-        protocol::{
-            ProtocolGraph,
-            responses::Responses,
-            subjects::{Subject, changed_key},
-            turns::{Statement, omitted},
-        },
-        trace::{index_of, requests_at},
-    },
     checkers::Citation,
     engine::events::facts::{Decision, Fact},
-    report::{prelude::*, text::format_duration},
+    report::{
+        causality::{
+            faults::{FaultKind, node_at},
+            graph::{EdgeKind, Path, Slice, Vertex},
+            protocol::{
+                ProtocolGraph,
+                responses::Responses,
+                subjects::{Subject, changed_key},
+                turns::{Statement, omitted},
+            },
+            trace::{index_of, requests_at},
+        },
+        prelude::*,
+        text::format_duration,
+    },
     scenario::findings::describe,
 };
 use std::collections::BTreeMap;

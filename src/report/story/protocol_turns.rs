@@ -17,16 +17,20 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    causality::{
-        faults::node_at,
-        graph::{EdgeKind, Path, Vertex},
-    },
     checkers::support::wording::round_times,
     engine::{
         api::engine_error::is_engine_error, observe::differences::FieldChange,
         sim::progress::is_hang,
     },
-    report::{event_format::describe_lost_records, prelude::*, text::sanitize},
+    report::{
+        causality::{
+            faults::node_at,
+            graph::{EdgeKind, Path, Vertex},
+        },
+        event_format::describe_lost_records,
+        prelude::*,
+        text::sanitize,
+    },
 };
 use std::cmp::Reverse;
 

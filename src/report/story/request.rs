@@ -20,14 +20,16 @@ use super::{
     storage,
 };
 use crate::{
-    causality::{
-        faults::{Faults, node_at},
-        graph::Vertex,
-        protocol::{Occasion, ProtocolGraph, is_short_script},
-        system::executions::REQUEST,
-    },
     engine::events::operations::{OpOutcome, Operation},
-    report::prelude::*,
+    report::{
+        causality::{
+            faults::{Faults, node_at},
+            graph::Vertex,
+            protocol::{Occasion, ProtocolGraph, is_short_script},
+            system::executions::REQUEST,
+        },
+        prelude::*,
+    },
 };
 
 /// For each distance, the number of steps up to which the story takes one at that distance.

@@ -12,12 +12,12 @@ use super::{
     selection::{Candidate, Form},
     step::Mark,
 };
-use crate::{
+use crate::report::{
     causality::{
         graph::Vertex,
         trace::{index_of, send_of},
     },
-    report::prelude::*,
+    prelude::*,
 };
 
 const CAPTION_CHARS_MAX: usize = 40;

@@ -10,12 +10,12 @@ use super::{
     events::Wording, needed, protocol::ProtocolSlice, request::system_work, selection::Candidate,
     storage,
 };
-use crate::{
+use crate::report::{
     causality::{
         graph::Vertex,
         protocol::{ProtocolGraph, is_short_script},
     },
-    report::prelude::*,
+    prelude::*,
 };
 
 /// Returns the steps up to `horizon`, unless the run is no short script. Some may be `offered` already.

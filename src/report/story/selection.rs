@@ -16,13 +16,16 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    causality::{
-        faults::node_at,
-        graph::{DISTANCE_MAX, Path, Vertex},
-        protocol::states::STATE_DISTANCE_MAX,
-        trace::index_of,
+    report::{
+        causality::{
+            faults::node_at,
+            graph::{DISTANCE_MAX, Path, Vertex},
+            protocol::states::STATE_DISTANCE_MAX,
+            trace::index_of,
+        },
+        prelude::*,
+        text::sanitize,
     },
-    report::{prelude::*, text::sanitize},
 };
 use std::collections::BTreeMap;
 

@@ -21,9 +21,9 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    causality::faults::node_at,
     engine::network::Endpoint,
     report::{
+        causality::faults::node_at,
         charts::{Chart, cell},
         picture::{Badge, Colour, Picture, Width},
         prelude::*,

@@ -12,15 +12,6 @@
 
 use crate::{
     base::{order::Order as _, symbol::Symbol},
-    blueprint::{
-        architecture::{Harm, Occasion},
-        events::EventKind,
-    },
-    causality::{
-        faults::FaultKind,
-        graph::{Slice, Vertex},
-        system::{SystemGraph, activity::role_of, citations::Anchor},
-    },
     engine::{
         api::{declarations::Symptom, protocol::StepInfo},
         observe::{
@@ -28,7 +19,19 @@ use crate::{
             work::{ActionEffect, Input, RequeueCause, ServerChoice},
         },
     },
-    report::{prelude::*, text::sanitize},
+    report::{
+        causality::{
+            faults::FaultKind,
+            graph::{Slice, Vertex},
+            system::{SystemGraph, activity::role_of, citations::Anchor},
+        },
+        prelude::*,
+        text::sanitize,
+    },
+    vocabulary::blueprint::{
+        architecture::{Harm, Occasion},
+        events::EventKind,
+    },
 };
 
 const SENTENCES_MAX: usize = 3;

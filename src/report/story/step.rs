@@ -8,9 +8,8 @@
 
 use crate::{
     base::ids::OpId,
-    causality::graph::Place,
     engine::network::Endpoint,
-    report::{prelude::*, text::sanitize},
+    report::{causality::graph::Place, prelude::*, text::sanitize},
 };
 
 #[derive(Clone, Debug)]

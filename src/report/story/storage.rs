@@ -19,18 +19,22 @@ use super::{
     traced,
 };
 use crate::{
-    causality::{
-        faults::{Fault, FaultKind},
-        files::{changes_before, changes_read_after},
-        graph::Vertex,
-    },
     checkers::Witness,
     engine::{
         faults::FaultClass,
         network::Endpoint,
         storage::outcome::{Fate, FileChange, FileCrash, UnsyncedChange, WriteName},
     },
-    report::{event_format::describe_lost_records, prelude::*, text::plural},
+    report::{
+        causality::{
+            faults::{Fault, FaultKind},
+            files::{changes_before, changes_read_after},
+            graph::Vertex,
+        },
+        event_format::describe_lost_records,
+        prelude::*,
+        text::plural,
+    },
     scenario::run::RuleReport,
 };
 

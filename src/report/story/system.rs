@@ -15,22 +15,27 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
-    blueprint::{architecture::ComponentKind, events::EventKind},
-    causality::{
-        graph::{Path, Place, Slice, Vertex},
-        system::{
-            SystemGraph,
-            activity::{Activity, Event, kind_of},
-            citations::{Anchor, Cited, fact_event},
-        },
-    },
     checkers::Witness,
     engine::{
         events::custom::DecodedValue,
         observe::work::{Input, Work, WorkNote},
     },
-    report::{prelude::*, text::plural},
-    vocabulary::system::{Exposed, RowCommitted, SagaBegan},
+    report::{
+        causality::{
+            graph::{Path, Place, Slice, Vertex},
+            system::{
+                SystemGraph,
+                activity::{Activity, Event, kind_of},
+                citations::{Anchor, Cited, fact_event},
+            },
+        },
+        prelude::*,
+        text::plural,
+    },
+    vocabulary::{
+        blueprint::{architecture::ComponentKind, events::EventKind},
+        system::{Exposed, RowCommitted, SagaBegan},
+    },
 };
 
 pub(super) struct SystemSlice<'a> {

@@ -8,22 +8,27 @@
 use super::step::{ActionPart, ArrowStyle, Shape};
 use crate::{
     base::symbol::Symbol,
-    blueprint::{
-        actions::{self, ListRole},
-        architecture::ComponentKind,
-        events::{EventKind, is_data},
-    },
-    causality::{
-        faults::node_at,
-        graph::Place,
-        system::{
-            activity::{Activity, Event, Field, kind_of, value_of},
-            executions::{Execution, REQUEST},
-        },
-    },
     engine::observe::work::{ActionEffect, Input, Work, WorkNote},
-    report::{prelude::*, text::format_duration},
-    vocabulary::sentences::describe_event,
+    report::{
+        causality::{
+            faults::node_at,
+            graph::Place,
+            system::{
+                activity::{Activity, Event, Field, kind_of, value_of},
+                executions::{Execution, REQUEST},
+            },
+        },
+        prelude::*,
+        text::format_duration,
+    },
+    vocabulary::{
+        blueprint::{
+            actions::{self, ListRole},
+            architecture::ComponentKind,
+            events::{EventKind, is_data},
+        },
+        sentences::describe_event,
+    },
 };
 
 /// The number of an event's fields that a step shows, besides its request and its changed columns.

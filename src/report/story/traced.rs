@@ -10,13 +10,12 @@
 use super::{and_list, selection::Candidate};
 use crate::{
     base::{order::Order as _, text::plural::plural},
-    causality::files::changes_before,
     checkers::Witness,
     engine::storage::{
         disk::FileName,
         outcome::{Fate, FileChange, FileCrash, UnsyncedChange},
     },
-    report::{prelude::*, text::sanitize},
+    report::{causality::files::changes_before, prelude::*, text::sanitize},
 };
 
 const ADMIN_REQUESTS_MAX: usize = 2;

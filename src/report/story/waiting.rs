@@ -16,17 +16,20 @@ use super::{
 };
 use crate::{
     base::ids::{OpId, TxnId},
-    causality::{
-        deadlocks::Cycle,
-        protocol::{ProtocolGraph, Unsent, subjects::Subject},
-    },
     checkers::{FindingKind, Witness},
     engine::{
         network::Endpoint,
         observe::work::{Announcement, Work},
         sim::runner::DOWN_REASON,
     },
-    report::{prelude::*, space_time::message_name},
+    report::{
+        causality::{
+            deadlocks::Cycle,
+            protocol::{ProtocolGraph, Unsent, subjects::Subject},
+        },
+        prelude::*,
+        space_time::message_name,
+    },
 };
 
 /// The number of different waits that are told.

@@ -21,8 +21,8 @@ pub(in crate::report) use waits::lock_cycle;
 use super::Story;
 use crate::{
     base::{ids::OpId, order::Order as _},
-    causality::system::activity::Activity,
     report::{
+        causality::system::activity::Activity,
         charts::{Chart, cell},
         picture::{Badge, Colour},
         prelude::*,

@@ -10,13 +10,13 @@
 use super::risks::Survey;
 use crate::{
     base::ids::NodeSet,
-    blueprint::{
+    engine::faults::{FaultAction, FaultTarget, WrittenRule},
+    scenario::prelude::*,
+    vocabulary::blueprint::{
         actions::TriggerKind,
         architecture::{Architecture, ComponentKind},
         coverage::risks::{RiskKind, Sign},
     },
-    engine::faults::{FaultAction, FaultTarget, WrittenRule},
-    scenario::prelude::*,
 };
 
 /// Returns the groups of nodes that must each have work for a fault to interrupt any.

@@ -15,7 +15,13 @@ use crate::{
         symbol::Symbol,
         text::diagnostic::{position, suggest},
     },
-    blueprint::{
+    checkers::rules::{Rules, is_rule},
+    engine::{
+        faults::{FaultAction, FaultRule, chaos::Chaos},
+        sim::runner::Simulation,
+    },
+    scenario::{plan::Plan, prelude::*},
+    vocabulary::blueprint::{
         Blueprint, Restore,
         coverage::{
             ModelCoverage,
@@ -24,12 +30,6 @@ use crate::{
         or_intended,
         tables::DeclaredTables,
     },
-    checkers::rules::{Rules, is_rule},
-    engine::{
-        faults::{FaultAction, FaultRule, chaos::Chaos},
-        sim::runner::Simulation,
-    },
-    scenario::{plan::Plan, prelude::*},
 };
 
 const RESTORE_FIX: &str = "restore earlier or lengthen `run.for`";

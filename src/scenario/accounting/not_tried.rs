@@ -7,7 +7,7 @@
 //!
 //! Unlike a warning, an entry is no sign of a mistake: few scenarios are meant to try everything.
 
-use crate::blueprint::coverage::risks::{RiskKind, Risks};
+use crate::vocabulary::blueprint::coverage::risks::{RiskKind, Risks};
 use serde::Serialize;
 
 #[derive(Debug, Default)]

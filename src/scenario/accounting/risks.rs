@@ -8,7 +8,10 @@
 
 use crate::{
     base::symbol::Symbol,
-    blueprint::{
+    checkers::rules::{KeyedRule, Rules, WatchedOutcome},
+    engine::{faults::FaultAction, observe::tally::Tally},
+    scenario::{plan::Plan, prelude::*},
+    vocabulary::blueprint::{
         Blueprint,
         actions::{Action, ActionKind, ListRole, TriggerKind},
         architecture::ComponentKind,
@@ -19,9 +22,6 @@ use crate::{
         },
         events::EventKind,
     },
-    checkers::rules::{KeyedRule, Rules, WatchedOutcome},
-    engine::{faults::FaultAction, observe::tally::Tally},
-    scenario::{plan::Plan, prelude::*},
 };
 
 /// `has_effect` says whether the fault rule with an id has had an effect in some seed.

@@ -16,11 +16,11 @@ use crate::{
         labels::Labels,
         text::{plural::join_with_and, spellings::PARTITION},
     },
-    blocks::rpc::Retry,
     engine::{
         faults::{CrashMode, CrashPoint},
         sim::runner::ConfiguredProtocol,
     },
+    protocols::blocks::rpc::Retry,
     scenario::{
         applicability::{immunity, may_have_raw_files},
         faults::FaultSpec,

@@ -17,11 +17,11 @@ use crate::{
         order::Order as _,
         text::{diagnostic::position, source::SyntaxKind},
     },
-    blueprint::{
+    scenario::{plan::Plan, prelude::*},
+    vocabulary::blueprint::{
         architecture::{Architecture, ComponentKind, Link},
         coverage::situations::{Situation, Situations},
     },
-    scenario::{plan::Plan, prelude::*},
 };
 use serde::Serialize;
 use std::fmt;

@@ -24,8 +24,8 @@ use crate::{
         text::source::{Field, SyntaxKind},
     },
     engine::sim::runner::ProtocolFactory,
+    protocols::workload,
     scenario::{faults::FaultSpec, model::Scenario, prelude::*},
-    workload,
 };
 
 /// The number of settings that the help of one error points to.

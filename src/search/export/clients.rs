@@ -15,9 +15,8 @@ use crate::{
         faults::script::{MessageKey, operation_topic},
         observe::trace::details::EntryDetails,
     },
-    explore::world::actions::PathAction,
     scenario::script::ChoiceLine,
-    search::{freeze::message_line, prelude::*},
+    search::{explore::world::actions::PathAction, freeze::message_line, prelude::*},
 };
 
 /// One attempt of an operation.

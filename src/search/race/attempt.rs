@@ -13,13 +13,13 @@ use super::{
     serial_runs::{Purpose, Reference, SerialRun, SerialRuns},
 };
 use crate::{
-    blueprint::schedule::{CrashFindings, Schedule, SerialOrder},
     checkers::{
         FindingKind,
         serial::{self, Judgement, NO_NEW_ERRORS, NOT_RUN, Outcome, Variation, judge},
     },
     scenario::schedules::describe_exception,
     search::prelude::*,
+    vocabulary::blueprint::schedule::{CrashFindings, Schedule, SerialOrder},
 };
 
 /// A hold alone can make any design miss a shorter deadline.

@@ -11,7 +11,7 @@
 //!
 //! This text is its id. It needs no search to be understood, so it stays valid after most edits.
 
-use crate::{base::symbol::Symbol, blueprint::schedule::Point};
+use crate::{base::symbol::Symbol, vocabulary::blueprint::schedule::Point};
 use std::{fmt, str::FromStr};
 
 const CRASH: &str = "crash";

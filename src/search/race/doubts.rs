@@ -5,7 +5,7 @@
 //! ```
 
 use super::{Ending, Participant, Search, Stage};
-use crate::{base::symbol::Symbol, blueprint::or_intended};
+use crate::{base::symbol::Symbol, vocabulary::blueprint::or_intended};
 use std::collections::BTreeSet;
 
 impl Search<'_> {

@@ -16,8 +16,8 @@ use super::{
     profile::{Footprint, Profile, Site},
 };
 use crate::{
-    blueprint::{architecture::ComponentKind, schedule::Point},
     checkers::serial::Detour,
+    vocabulary::blueprint::{architecture::ComponentKind, schedule::Point},
 };
 use std::collections::{BTreeMap, BTreeSet};
 

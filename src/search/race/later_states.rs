@@ -22,8 +22,8 @@ use super::{
     serial_runs::{Purpose, Reference, SerialRun},
 };
 use crate::{
-    blueprint::schedule::SerialOrder,
     checkers::serial::{self, Paths, Variation},
+    vocabulary::blueprint::schedule::SerialOrder,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

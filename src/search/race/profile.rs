@@ -9,10 +9,10 @@
 
 use crate::{
     base::{order::Order as _, symbol::Symbol},
-    blueprint::{Blueprint, events::EventKind, schedule::Point},
     checkers::serial::{Answer, Outcome, Role},
     engine::observe::work::{Action, ActionEffect, Input, Work},
     search::prelude::*,
+    vocabulary::blueprint::{Blueprint, events::EventKind, schedule::Point},
 };
 use std::collections::BTreeSet;
 

@@ -9,12 +9,15 @@
 use super::Participant;
 use crate::{
     base::{fields::Fields, symbol::Symbol},
-    blueprint::{Blueprint, events::EventKind, schedule::Actor},
     checkers::serial::{Answer, Outcome},
     engine::events::custom::{FactDecoder, ValueRole},
     scenario::schedules::{EVENTS_MAX, SEED},
     search::{block::PanicCatcher, prelude::*},
-    vocabulary::{calls::Call, sentences::describe_event},
+    vocabulary::{
+        blueprint::{Blueprint, events::EventKind, schedule::Actor},
+        calls::Call,
+        sentences::describe_event,
+    },
 };
 use std::collections::BTreeSet;
 

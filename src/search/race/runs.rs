@@ -5,8 +5,8 @@
 //! ```
 
 use crate::{
-    blocks::program::ChildLoan,
     engine::sim::cancel::has_stopped,
+    protocols::blocks::program::ChildLoan,
     search::sweep::{JobExecutor, JobFn, WorkerStopReason},
 };
 use std::{ops::ControlFlow, sync::OnceLock};

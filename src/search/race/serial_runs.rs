@@ -6,9 +6,9 @@
 
 use super::Bench;
 use crate::{
-    blueprint::schedule::{Actor, Schedule},
     checkers::{serial::Outcome, support::verdicts::violated_properties},
     search::prelude::*,
+    vocabulary::blueprint::schedule::{Actor, Schedule},
 };
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -13,11 +13,6 @@ use super::{
 };
 use crate::{
     base::{symbol::Symbol, text::source::PathError},
-    blueprint::{
-        Blueprint,
-        architecture::ComponentKind,
-        schedule::{Actor, CrashFindings, Point, Schedule, SerialOrder, TOGETHER_MAX},
-    },
     checkers::serial::{
         self, Acceptance, Breach, Caveats, Damage, Detour, Explanation, NO_NEW_ERRORS, Outcome,
         Variation,
@@ -29,6 +24,11 @@ use crate::{
         version,
     },
     search::{block::PanicCatcher, prelude::*},
+    vocabulary::blueprint::{
+        Blueprint,
+        architecture::ComponentKind,
+        schedule::{Actor, CrashFindings, Point, Schedule, SerialOrder, TOGETHER_MAX},
+    },
 };
 use std::sync::Arc;
 

@@ -12,9 +12,9 @@ use super::{
     serial_runs::SerialRuns,
 };
 use crate::{
-    blueprint::schedule::{Actor, Schedule},
     checkers::serial::Detour,
     scenario::{load::Override, schedules},
+    vocabulary::blueprint::schedule::{Actor, Schedule},
 };
 
 struct Variations<'a> {

@@ -12,7 +12,7 @@ use super::{
     groups::Group,
     serial_runs::SerialRun,
 };
-use crate::blueprint::schedule::CrashFindings;
+use crate::vocabulary::blueprint::schedule::CrashFindings;
 use std::collections::{BTreeSet, VecDeque};
 
 /// Enough to keep many threads busy. Each case of a wave holds its outcome in memory.

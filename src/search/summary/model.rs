@@ -5,7 +5,7 @@
 //! ```
 
 use super::SummaryWriter;
-use crate::blueprint::coverage::{ModelCoverage, Subject};
+use crate::vocabulary::blueprint::coverage::{ModelCoverage, Subject};
 
 /// The number of handlers, and of outcomes for each, without `--verbose`.
 const HANDLERS_MAX: usize = 6;

@@ -12,13 +12,13 @@
 use super::{Caveat, Experiment, Experimenter, FailingRun, Involved, fault_path};
 use crate::{
     base::symbol::Symbol,
-    blueprint::{
+    scenario::model::Group,
+    search::prelude::*,
+    vocabulary::blueprint::{
         Blueprint,
         actions::ActionKind,
         architecture::{Architecture, ComponentKind, LinkKind},
     },
-    scenario::model::Group,
-    search::prelude::*,
 };
 
 /// The durations that bound something, apart from timeouts and retention periods.

@@ -26,7 +26,7 @@ use self::{
 use super::{Caveat, Change, CounterfactualKind, FailingRun, Override, relevance::Relevance};
 use crate::{
     base::{order::Order as _, symbol::Symbol, text::source::SyntaxTree},
-    blueprint::actions::{ActionKind, Callee, Handler, RowAccess},
+    vocabulary::blueprint::actions::{ActionKind, Callee, Handler, RowAccess},
 };
 
 /// Proposes a repair at one action.

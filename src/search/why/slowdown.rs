@@ -10,9 +10,9 @@
 use super::{Override, workloads::WrittenWorkload};
 use crate::{
     base::text::source::{SyntaxKind, SyntaxNode},
-    blueprint::actions::ActionKind,
     scenario::{model::Scenario, write::line},
     search::prelude::*,
+    vocabulary::blueprint::actions::ActionKind,
 };
 
 /// Returns the overrides that make work and disks slower by a factor. The run gets that much more

@@ -5,7 +5,7 @@
 //! ```
 
 use super::{call, course, course_folder, folder, replace, shell, write};
-use splitbrain::course::verify::apply_edits;
+use splitbrain::teaching::course::verify::apply_edits;
 
 #[test]
 #[ignore = "slow"]

@@ -11,14 +11,14 @@
 use super::{call, course, course_folder, folder, replace, shell, write, write_solution};
 use serde_json::Value;
 use splitbrain::{
-    course::{
+    scenario::registry::Registry,
+    search::sweep::SequentialExecutor,
+    teaching::course::{
         load::Exercise,
         model::Part,
         trial::RunEnvironment,
         verify::{PartOutcome, Seeds, apply_edits, verify},
     },
-    scenario::registry::Registry,
-    search::sweep::SequentialExecutor,
 };
 use std::{fs, path::Path};
 

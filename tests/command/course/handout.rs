@@ -6,7 +6,7 @@
 
 use super::{call, course, folder, replace, shell, write};
 use serde_json::Value;
-use splitbrain::course::load::Course;
+use splitbrain::teaching::course::load::Course;
 use std::{
     fs,
     path::{Path, PathBuf},

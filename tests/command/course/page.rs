@@ -10,12 +10,12 @@
 
 use splitbrain::{
     base::text::{decode::decode_named, source::SyntaxTree},
-    course::{
+    scenario::catalogue::{self, GROUPS, OTHERS},
+    teaching::course::{
         assess::REFERENCE_SEED_COUNT,
         load::{Course, Exercise, built_in},
         model::Part,
     },
-    scenario::catalogue::{self, GROUPS, OTHERS},
 };
 
 /// The first line of every generated page.

@@ -9,7 +9,7 @@
 //! smallest failing seed of the preceding sweep.
 
 use super::{call, course, course_folder, shell, write, write_solution};
-use splitbrain::course::verify::apply_edits;
+use splitbrain::teaching::course::verify::apply_edits;
 use std::{fs, path::Path};
 
 /// Returns the commands in `text` in order, without a trailing pager.

@@ -8,7 +8,7 @@ use super::Server;
 use serde_json::json;
 use splitbrain::{
     base::text::source::SyntaxTree,
-    course::{
+    teaching::course::{
         fence::forbidden_edits,
         load::{Course, built_in},
     },

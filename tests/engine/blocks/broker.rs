@@ -16,10 +16,6 @@ use splitbrain::{
         sampler::Distribution,
         time::{Duration, Time},
     },
-    blocks::broker::{
-        Broker, Checkpoints, DeadLetters, Offset, Partition, Position, Producers, Retention,
-        Settings, TopicId, UnreadPolicy,
-    },
     engine::{
         api::protocol::Step as _,
         events::operations::OpOutcome,
@@ -34,6 +30,10 @@ use splitbrain::{
             setup::RunSetup,
             world::World,
         },
+    },
+    protocols::blocks::broker::{
+        Broker, Checkpoints, DeadLetters, Offset, Partition, Position, Producers, Retention,
+        Settings, TopicId, UnreadPolicy,
     },
 };
 use std::{collections::BTreeMap, sync::Arc};

@@ -8,10 +8,6 @@
 use serde::{Deserialize, Serialize};
 use splitbrain::{
     base::ids::{NodeId, OpId, Topic},
-    blocks::broker::{
-        self, Broker, BrokerConfig, Consumer, GroupId, Position, Producer, ProducerConfig,
-        ProducerId, PublishAck, Settings, Steps, TopicId,
-    },
     engine::{
         api::{
             context,
@@ -21,6 +17,10 @@ use splitbrain::{
             facts::Facts,
             operations::{Answer, Operation},
         },
+    },
+    protocols::blocks::broker::{
+        self, Broker, BrokerConfig, Consumer, GroupId, Position, Producer, ProducerConfig,
+        ProducerId, PublishAck, Settings, Steps, TopicId,
     },
 };
 
@@ -196,7 +196,7 @@ impl Protocol for Bus {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
-        use splitbrain::blocks::broker::Message::{Assigned, Batch, Published};
+        use splitbrain::protocols::blocks::broker::Message::{Assigned, Batch, Published};
         let Message::Broker(message) = message else { return };
         let config = ctx.config();
         match (&mut *self, message) {

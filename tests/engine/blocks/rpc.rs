@@ -15,10 +15,6 @@ use splitbrain::{
         quantity::Probability,
         time::{Duration, Time},
     },
-    blocks::{
-        dedup_cache::DedupWindow,
-        rpc::{BreakerPolicy, CallId, Hedge, Jitter, Retry, Settings},
-    },
     engine::{
         api::protocol::Step as _,
         events::operations::OpOutcome,
@@ -29,6 +25,10 @@ use splitbrain::{
             setup::RunSetup,
             world::World,
         },
+    },
+    protocols::blocks::{
+        dedup_cache::DedupWindow,
+        rpc::{BreakerPolicy, CallId, Hedge, Jitter, Retry, Settings},
     },
 };
 use std::{

@@ -14,13 +14,6 @@ use splitbrain::{
         ids::{NodeId, OpId, Topic},
         time::{Duration, Time},
     },
-    blocks::{
-        dedup_cache::DedupWindow,
-        rpc::{
-            self, AbandonReason, CallId, CallOutcome, Caller, CompletedCall, Settings, Steps,
-            caller::{AbandonedCall, Targets},
-        },
-    },
     engine::{
         api::{
             context,
@@ -29,6 +22,13 @@ use splitbrain::{
         events::{
             facts::Facts,
             operations::{Answer, Operation},
+        },
+    },
+    protocols::blocks::{
+        dedup_cache::DedupWindow,
+        rpc::{
+            self, AbandonReason, CallId, CallOutcome, Caller, CompletedCall, Settings, Steps,
+            caller::{AbandonedCall, Targets},
         },
     },
 };

@@ -10,11 +10,11 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain::{
-    blocks::{
+    prelude::{Ctx, NodeId, Time},
+    protocols::blocks::{
         dedup_cache::{DedupCache, DedupWindow},
         rpc::{CallId, Message, Peer},
     },
-    prelude::{Ctx, NodeId, Time},
 };
 
 /// A response that the embedding protocol logs together with the call's effect.

@@ -16,10 +16,6 @@ use splitbrain::{
         sampler::Distribution,
         time::{Duration, Time},
     },
-    blocks::rpc::{
-        AbandonReason, BreakerPolicy, Budget, CallId, Hedge, Jitter, Retry, Settings,
-        breaker::State,
-    },
     engine::{
         clients::{ClientRequest, NextTiming, OperationRng, RequestTarget, Workload},
         events::operations::{OpOutcome, Operation},
@@ -27,6 +23,10 @@ use splitbrain::{
         network::{PartitionDirection, PartitionMode},
         observe::trace::Recording,
         sim::{runner::Simulation, setup::RunSetup, world::World},
+    },
+    protocols::blocks::rpc::{
+        AbandonReason, BreakerPolicy, Budget, CallId, Hedge, Jitter, Retry, Settings,
+        breaker::State,
     },
 };
 use std::sync::Arc;

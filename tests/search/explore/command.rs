@@ -8,9 +8,11 @@ use super::{explore, plan};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     engine::observe::trace::Recording,
-    explore::world::{Budgets, WorldOptions},
     scenario::{load::load, registry::Registry},
-    search::export::export,
+    search::{
+        explore::world::{Budgets, WorldOptions},
+        export::export,
+    },
 };
 use std::process::Command;
 

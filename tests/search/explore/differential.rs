@@ -29,7 +29,6 @@ use splitbrain::{
             world::{SignalSink, World},
         },
     },
-    explore::world::{Budgets, Checks, WorldModel, WorldOptions},
     protocols::{
         idempotency_key::{self, IdempotencyKey},
         quorum::{self, Quorum},
@@ -37,6 +36,7 @@ use splitbrain::{
         wal::{self, Wal},
     },
     scenario::{load::load, plan::Plan, registry::Registry},
+    search::explore::world::{Budgets, Checks, WorldModel, WorldOptions},
 };
 use std::collections::BTreeSet;
 

@@ -20,12 +20,12 @@ use rules::{FileSystem, Model, NOISE};
 use serde::{Deserialize, Serialize};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
-    explore::{
+    prelude::*,
+    scenario::{load::load, plan::Plan},
+    search::explore::{
         breadth_first::{SearchOptions, breadth_first},
         world::{Budgets, WorldModel, WorldOptions},
     },
-    prelude::*,
-    scenario::{load::load, plan::Plan},
 };
 use std::{
     cell::RefCell,

@@ -7,12 +7,12 @@
 use super::plan;
 use crate::{amount::amount, repository::shipped_where};
 use splitbrain::{
-    explore::{
+    scenario::plan::Plan,
+    search::explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         frontier::{Expander, Frontier, ResumeError},
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
-    scenario::plan::Plan,
 };
 use std::ops::ControlFlow;
 

@@ -8,12 +8,12 @@
 use serde::{Deserialize, Serialize};
 use splitbrain::{
     base::text::source::EditedText,
-    explore::{
+    prelude::*,
+    scenario::load::load,
+    search::explore::{
         breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
         world::{Network, WorldModel, WorldOptions},
     },
-    prelude::*,
-    scenario::load::load,
 };
 use std::ops::ControlFlow;
 

@@ -12,7 +12,7 @@
 use super::toy::plan;
 use splitbrain::{
     engine::untimed::TimerOrder,
-    explore::{
+    search::explore::{
         breadth_first::{SearchOptions, breadth_first},
         world::{Budgets, ExploreError, Network, WorldModel, WorldOptions},
     },

@@ -21,13 +21,13 @@ use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::Verdict,
     engine::observe::trace::{Recording, TraceKind},
-    explore::world::{Budgets, Network, WorldModel, WorldOptions},
     scenario::{
         load::{edit, load},
         plan::Plan,
         registry::Registry,
         run::Run,
     },
+    search::explore::world::{Budgets, Network, WorldModel, WorldOptions},
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -14,16 +14,18 @@ use crate::{
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::Verdict,
-    explore::{
-        breadth_first::{Counterexample, SearchOptions, SearchReport, breadth_first},
-        world::{Budgets, Network, WorldModel, WorldOptions},
-    },
     scenario::{
         load::{edit, load},
         plan::Plan,
         registry::Registry,
     },
-    search::export::{ExportError, export},
+    search::{
+        explore::{
+            breadth_first::{Counterexample, SearchOptions, SearchReport, breadth_first},
+            world::{Budgets, Network, WorldModel, WorldOptions},
+        },
+        export::{ExportError, export},
+    },
 };
 use std::{collections::BTreeSet, ops::ControlFlow};
 

@@ -15,11 +15,11 @@ use splitbrain::{
         observe::trace::{Recording, TraceEntry, TraceKind},
         untimed::HandlerKey,
     },
-    explore::{
+    scenario::{load::load, plan::Plan, registry::Registry, run::Run},
+    search::explore::{
         breadth_first::{ExploreResult, OnViolation, SearchOptions, breadth_first},
         world::{Budgets, Checks, Network, WorldModel, WorldOptions},
     },
-    scenario::{load::load, plan::Plan, registry::Registry, run::Run},
 };
 use std::{collections::BTreeSet, ops::ControlFlow};
 

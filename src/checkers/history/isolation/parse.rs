@@ -13,14 +13,16 @@
 use super::log::{Access, NONE, ObjectKind, Transaction, TransactionLog, TransactionOutcome};
 use crate::{
     base::text::diagnostic::suggest,
-    checkers::history::{
-        calls::{Action, Call, History, Value},
-        parse::events::intern,
-    },
-    logs::{
-        LineError,
-        history::{Event, EventKind, EventLog, canonical_function},
-        records::{Raw, RawValue, ValueParser, parse_json_value},
+    checkers::{
+        history::{
+            calls::{Action, Call, History, Value},
+            parse::events::intern,
+        },
+        logs::{
+            LineError,
+            history::{Event, EventKind, EventLog, canonical_function},
+            records::{Raw, RawValue, ValueParser, parse_json_value},
+        },
     },
 };
 

@@ -10,12 +10,12 @@
 use super::facts::CHARGE;
 use crate::{
     base::text::diagnostic::suggest,
-    checkers::history::{
-        isolation::ObjectKind, linearizability::models::Model, workloads::Workload,
-    },
-    logs::{
-        history::{Event, EventLog, canonical_function},
-        records::RawValue,
+    checkers::{
+        history::{isolation::ObjectKind, linearizability::models::Model, workloads::Workload},
+        logs::{
+            history::{Event, EventLog, canonical_function},
+            records::RawValue,
+        },
     },
 };
 

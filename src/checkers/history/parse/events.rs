@@ -39,8 +39,8 @@
 mod matching;
 mod tokenizer;
 
-use crate::{
-    checkers::history::{
+use crate::checkers::{
+    history::{
         calls::{History, Value, ValueInterner},
         linearizability::models::Model,
     },
@@ -52,7 +52,7 @@ use crate::{
 use serde_json::Value as Json;
 use tokenizer::StringTokenizer;
 
-pub use crate::logs::LineError;
+pub use crate::checkers::logs::LineError;
 
 /// How to interpret a failed compare-and-set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -35,9 +35,11 @@ pub(crate) use verdicts::TOO_EARLY;
 
 use crate::{
     base::ids::EventId,
-    checkers::prelude::*,
+    checkers::{
+        logs::{LineError, history::EventLog, nodes::ids::IdInterner, records::ReadOptions},
+        prelude::*,
+    },
     engine::sim::runner::RunSummary,
-    logs::{LineError, history::EventLog, nodes::ids::IdInterner, records::ReadOptions},
 };
 use reader::FactLogBuilder;
 use restarts::Boots;

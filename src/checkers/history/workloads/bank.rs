@@ -11,12 +11,10 @@
 //! is lost as a whole goes unnoticed.
 
 use super::{Call, InvariantResult, Workload, WorkloadError, anomaly, integer};
-use crate::{
-    checkers::{
-        history::isolation::{Anomaly, TransactionSummary},
-        support::verdicts::pluralize,
-    },
+use crate::checkers::{
+    history::isolation::{Anomaly, TransactionSummary},
     logs::{history::EventLog, records::RawValue},
+    support::verdicts::pluralize,
 };
 
 enum Operation<'l> {

@@ -13,15 +13,13 @@
 
 use super::{Call, InvariantResult, Workload, WorkloadError, anomaly, canonical_text, integer};
 use crate::base::order::{CollectTree as _, Order as _, order_by_number};
-use crate::{
-    checkers::{
-        history::isolation::{Anomaly, TransactionSummary},
-        support::verdicts::pluralize,
-    },
+use crate::checkers::{
+    history::isolation::{Anomaly, TransactionSummary},
     logs::{
         history::{Event, EventKind, EventLog},
         records::RawValue,
     },
+    support::verdicts::pluralize,
 };
 use std::collections::BTreeMap;
 

@@ -3,9 +3,9 @@
 //! An id is any value except null. Calls with different keys use different generators.
 
 use super::{Call, InvariantResult, Workload, WorkloadError, anomaly, canonical_text};
-use crate::{
-    checkers::support::verdicts::pluralize,
+use crate::checkers::{
     logs::{history::EventLog, records::RawValue},
+    support::verdicts::pluralize,
 };
 use std::collections::BTreeMap;
 

@@ -19,8 +19,8 @@ use super::{
     Interpretation, Log,
     store::Entry,
 };
-use crate::{
-    checkers::{CheckResult, Verdict},
+use crate::checkers::{
+    CheckResult, Verdict,
     logs::application::{repeats::Reading, survey::Direction},
 };
 

@@ -16,17 +16,19 @@ use super::{
 };
 use crate::{
     base::table::Set,
-    checkers::prelude::*,
-    logs::{
-        LineError,
-        application::{
-            found::{Candidates, Found},
-            layout::{END, GENERIC_NAME_FIELDS, Layout, NODE_SLOT, RUN_ENDED},
-            survey::{AGREEMENT, FieldSet, Ranking, Survey, field_set},
-            traceback::Traceback,
-            unread::{Mention, Position},
+    checkers::{
+        logs::{
+            LineError,
+            application::{
+                found::{Candidates, Found},
+                layout::{END, GENERIC_NAME_FIELDS, Layout, NODE_SLOT, RUN_ENDED},
+                survey::{AGREEMENT, FieldSet, Ranking, Survey, field_set},
+                traceback::Traceback,
+                unread::{Mention, Position},
+            },
+            records::{Entry, Format, Origin, Raw, Record},
         },
-        records::{Entry, Format, Origin, Raw, Record},
+        prelude::*,
     },
 };
 use std::{borrow::Cow, ops::ControlFlow};

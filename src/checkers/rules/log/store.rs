@@ -12,8 +12,11 @@ use super::super::{
 };
 use crate::{
     base::{ids::EventId, symbol::Symbol},
-    checkers::{Citation, prelude::*},
-    logs::{application::repeats::Reading, records::format_time},
+    checkers::{
+        Citation,
+        logs::{application::repeats::Reading, records::format_time},
+        prelude::*,
+    },
     vocabulary::sentences::describe_event,
 };
 

@@ -5,9 +5,9 @@
 //! ```
 
 use super::Log;
-use crate::{
-    checkers::support::verdicts::pluralize,
+use crate::checkers::{
     logs::{application::survey::Direction, records::find_word},
+    support::verdicts::pluralize,
 };
 
 /// How one file was read. Each list of fields begins with the file's first choice.

@@ -26,7 +26,7 @@ use crate::{
         },
         sim::runner::{Catalog, StopReason},
     },
-    system::mechanisms::view_store::{
+    protocols::system::mechanisms::view_store::{
         ViewEvent, ViewStore,
         tests::{fields, settings},
     },

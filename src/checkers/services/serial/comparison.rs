@@ -19,13 +19,13 @@ pub(super) use value::{Template, clipped, parse_time};
 use super::outcome::{Execution, Outcome, Role, Values, WrittenRow};
 use crate::{
     base::{order::Order as _, symbol::Symbol},
-    blueprint::{
+    checkers::prelude::*,
+    sql::ColumnReference,
+    vocabulary::blueprint::{
         Blueprint,
         events::EventKind,
         schedule::{row_count, row_deletions},
     },
-    checkers::prelude::*,
-    sql::ColumnReference,
 };
 use difference::differing_fields;
 use masks::Mask;

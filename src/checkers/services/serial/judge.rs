@@ -24,12 +24,12 @@ use super::{
     outcome::{Access, Answer, Execution, Outcome, Role},
 };
 use crate::{
-    blueprint::{
+    checkers::prelude::*,
+    vocabulary::blueprint::{
         Blueprint,
         events::EventKind,
         schedule::{ANSWER_SEPARATOR, Actor, Schedule, SerialOrder},
     },
-    checkers::prelude::*,
 };
 use std::{collections::BTreeSet, fmt, sync::Arc};
 

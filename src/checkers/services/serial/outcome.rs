@@ -14,8 +14,8 @@ pub(crate) use equivalence::Paths;
 pub(crate) use variation::Variation;
 
 use crate::{
-    blueprint::{Blueprint, events::EventKind},
     checkers::prelude::*,
+    vocabulary::blueprint::{Blueprint, events::EventKind},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

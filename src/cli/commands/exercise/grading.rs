@@ -23,7 +23,8 @@ use super::{
 use crate::{
     base::text::sanitize::sanitize,
     cli::{Format, commands::new::Lab, exit::Code, support::file_io},
-    course::{
+    linux::support::waiting::is_interrupted,
+    teaching::course::{
         assess::{REFERENCE_SEED_COUNT, assess},
         audit::{audit, audit_course},
         grade::{
@@ -35,7 +36,6 @@ use crate::{
         roster::{self, SubmissionGrade},
         verify::{PartReport, Seeds, VerifyError, unreadable},
     },
-    linux::support::waiting::is_interrupted,
 };
 use serde_json::Value;
 use std::{

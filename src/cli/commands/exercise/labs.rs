@@ -15,24 +15,24 @@ use super::{
     submissions,
 };
 use crate::{
-    blocks::program::with_fresh_child,
     cli::{
         exit::Code,
         support::{panics::catch_panic, program::ProgramLauncher},
     },
-    course::{
+    linux::support::waiting::is_interrupted,
+    protocols::blocks::program::with_fresh_child,
+    scenario::registry::Registry,
+    search::{
+        block::PanicCatcher,
+        sweep::{JobExecutor as _, JobFn},
+    },
+    teaching::course::{
         grade::ExerciseGrade,
         lab,
         load::Exercise,
         model::Part,
         roster::SubmissionGrade,
         verify::{PartOutcome, PartReport, not_graded, unreadable},
-    },
-    linux::support::waiting::is_interrupted,
-    scenario::registry::Registry,
-    search::{
-        block::PanicCatcher,
-        sweep::{JobExecutor as _, JobFn},
     },
 };
 use std::{

@@ -4,7 +4,7 @@
 
 use crate::{
     base::text::sanitize::sanitize,
-    course::{grade::total, roster::SubmissionGrade},
+    teaching::course::{grade::total, roster::SubmissionGrade},
 };
 use std::str::FromStr;
 

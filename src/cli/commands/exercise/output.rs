@@ -14,7 +14,7 @@ use super::workspace::Progress;
 use crate::{
     base::text::wrap::paragraph,
     cli::support::shell,
-    course::{
+    teaching::course::{
         claims::{ClaimResult, ClaimStatus},
         grade::part_grade,
         load::{Course, Exercise},

@@ -17,7 +17,7 @@ use crate::{
         prelude::*,
         support::{file_io, shell::shell_path},
     },
-    course::{
+    teaching::course::{
         handout::{self, HANDOUT_FILE},
         load::{COURSE_FILE, Course, Files, built_in},
     },

@@ -11,7 +11,7 @@
 
 use super::workspace::Workspace;
 use crate::base::order::Order as _;
-use crate::course::load::Course;
+use crate::teaching::course::load::Course;
 use std::{
     fs,
     path::{Path, PathBuf},

@@ -9,7 +9,9 @@
 //! directory. It is cheap for a few small files.
 
 use super::{ExerciseContext, Workspace};
-use crate::{cli::exit::Code, course::load::Exercise, linux::support::waiting::INTERRUPTED};
+use crate::{
+    cli::exit::Code, linux::support::waiting::INTERRUPTED, teaching::course::load::Exercise,
+};
 use std::{sync::atomic::Ordering, time::Duration};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

@@ -13,7 +13,7 @@ use crate::base::order::Order as _;
 use crate::{
     base::table::Table,
     cli::support::{file_io, walk},
-    course::load::{Course, Exercise, Files},
+    teaching::course::load::{Course, Exercise, Files},
 };
 use serde::{Deserialize, Serialize};
 use std::{

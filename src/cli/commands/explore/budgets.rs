@@ -11,7 +11,7 @@ use crate::{
     base::{labels::Labels, text::plural::plural},
     cli::prelude::*,
     engine::{api::unused::NoTimers, untimed::planned::first_operations},
-    explore::{scope::ScenarioScope, world::clients::retries_of},
+    search::explore::{scope::ScenarioScope, world::clients::retries_of},
 };
 
 /// No exploration gets further than this many operations, or this many crashes.

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     cli::{Format, prelude::*, support::panics::catch_panic},
-    explore::{
+    search::explore::{
         breadth_first::{SearchBound, SearchEnd},
         scope::ScenarioScope,
         visited::VisitedSet,

@@ -41,7 +41,7 @@ use crate::{
         network::LinkOrder,
         untimed::TimerOrder,
     },
-    explore::{
+    search::explore::{
         breadth_first::{Counterexample, ExploreResult, SearchBound, SearchEnd, SearchReport},
         models::ModelEntry,
         scope::NodeCrashes,

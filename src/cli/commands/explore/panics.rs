@@ -16,9 +16,9 @@ use crate::{
         api::{context::disk_session::HANDLE_IS_SHARED, random::RNG_NOT_EXPLORABLE},
         storage::tape::REPLAY_DIFFERS,
     },
-    explore::world::{ModelMode, WorldModel},
     linux::support::waiting::is_interrupted,
     search::{
+        explore::world::{ModelMode, WorldModel},
         export::{ExportError, export_panic},
         verdict::is_internal_panic,
     },

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     cli::{prelude::*, support::panics::catch_panic},
-    explore::{breadth_first::SearchEnd, scope::Omission, world::WorldModel},
+    search::explore::{breadth_first::SearchEnd, scope::Omission, world::WorldModel},
 };
 
 /// A whole search of this size is cheaper than any preparation.

@@ -16,7 +16,7 @@ use crate::{
         support::{file_io, panics::catch_panic, threads::thread_count},
     },
     engine::observe::trace::{Recording, TraceKind},
-    explore::{
+    search::explore::{
         breadth_first::{ExploreResult, breadth_first},
         frontier::{Frontier, ResumeError},
         world::{ModelMode, WorldModel},

@@ -12,7 +12,7 @@
 //! network that is far larger at equal budgets is given up, unless the other leaves the scenario.
 
 use super::budgets::{Budget, Round};
-use crate::explore::world::Network;
+use crate::search::explore::world::Network;
 use std::collections::BTreeMap;
 
 /// The growth of the states with a budget that no search has raised yet.

@@ -8,10 +8,9 @@ use crate::{
     checkers::Verdict,
     cli::{prelude::*, support::panics::catch_panic},
     engine::observe::trace::Recording,
-    explore::scope::ScenarioScope,
     linux::support::waiting::is_interrupted,
     scenario::{load::load, model::Expect, run::PANIC, write::Draft},
-    search::{freeze::freeze, verdict::is_internal_panic},
+    search::{explore::scope::ScenarioScope, freeze::freeze, verdict::is_internal_panic},
 };
 use std::{cmp::Reverse, collections::BTreeSet};
 

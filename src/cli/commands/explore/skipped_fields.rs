@@ -18,7 +18,7 @@ use super::{
 use crate::{
     base::text::plural::plural,
     cli::prelude::*,
-    explore::{
+    search::explore::{
         breadth_first::{SearchBound, SearchEnd},
         world::ModelMode,
     },

@@ -12,12 +12,12 @@
 
 use crate::{
     cli::support::{panics::catch_panic, watchdog::watched},
-    explore::{
+    scenario::plan::Plan,
+    search::explore::{
         breadth_first::Progress,
         frontier::{Batch, BatchResult, Expander, Frontier},
         world::WorldOptions,
     },
-    scenario::plan::Plan,
 };
 use std::{
     ops::ControlFlow,

@@ -21,7 +21,7 @@ use crate::{
     checkers::{PropertyInfo, rules::is_reachability},
     cli::prelude::*,
     engine::{events::invariants::InvariantKind, untimed::TimerOrder},
-    explore::{
+    search::explore::{
         breadth_first::SearchEnd,
         scope::{CHAOS_CRASHES, Omission},
         world::Network,

@@ -11,8 +11,8 @@ use super::{
     output::HistoryReport,
     selection::{Level, Subject, resolve_level},
 };
-use crate::{
-    checkers::history::{
+use crate::checkers::{
+    history::{
         Model, ModelConfig, StalenessBounds,
         calls::{History, Value},
         isolation::{self, Isolation, ObjectKind, TransactionLog},

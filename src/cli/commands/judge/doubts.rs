@@ -17,8 +17,10 @@ use super::{
 };
 use crate::{
     base::time::Duration,
-    checkers::history::calls::Timing,
-    logs::history::{EventKind, EventLog, LogFile, Order},
+    checkers::{
+        history::calls::Timing,
+        logs::history::{EventKind, EventLog, LogFile, Order},
+    },
 };
 
 /// The number of ignored fields that are tried in other roles.

@@ -18,7 +18,7 @@ use super::{
 use crate::base::order::Order as _;
 use crate::{
     base::time::{Duration, Time},
-    logs::history::{EventLog, HistoryOptions, LogFile, Order},
+    checkers::logs::history::{EventLog, HistoryOptions, LogFile, Order},
 };
 use std::{collections::BTreeSet, ops::RangeInclusive};
 

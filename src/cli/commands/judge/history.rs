@@ -13,16 +13,18 @@ use super::{
     sources,
 };
 use crate::{
-    checkers::history::{
-        HistoryKind, Model,
-        calls::{History, Value},
-        isolation::{self, ObjectKind},
-        parse::{
-            detect,
-            events::{self, CasFail},
+    checkers::{
+        history::{
+            HistoryKind, Model,
+            calls::{History, Value},
+            isolation::{self, ObjectKind},
+            parse::{
+                detect,
+                events::{self, CasFail},
+            },
         },
+        logs::history::EventLog,
     },
-    logs::history::EventLog,
     scenario::registry::Registry,
 };
 use serde_json::Value as Json;

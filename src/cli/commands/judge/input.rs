@@ -8,7 +8,7 @@
 use super::Arguments;
 use crate::{
     base::{text::diagnostic::suggest, time::Duration},
-    logs::{
+    checkers::logs::{
         history::{HistoryOptions, Order, ROLES},
         records::{ReadOptions, UNITS},
     },

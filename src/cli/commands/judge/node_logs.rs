@@ -17,13 +17,13 @@ use crate::{
             HistoryKind,
             parse::facts::{self, FactLog, Input, TOO_EARLY},
         },
+        logs::{
+            history::{EventLog, LogFile},
+            records::{ReadOptions, format_time},
+        },
     },
     cli::prelude::*,
     engine::sim::runner::ProtocolFactory,
-    logs::{
-        history::{EventLog, LogFile},
-        records::{ReadOptions, format_time},
-    },
     report::json::SCHEMA,
     scenario::{findings::reword_citations, registry::Registry},
 };

@@ -15,13 +15,15 @@ pub(super) use reading::{Reading, Verdict};
 use super::{Arguments, Code, Environment, Format, Level};
 use crate::{
     base::text::{plural::plural, sanitize::sanitize_lines},
-    checkers::history::{
-        HistoryVerdict, Model, Proof, PropertyResult,
-        calls::{Action, Call, History, ObservedList},
-        node_log_hint,
+    checkers::{
+        history::{
+            HistoryVerdict, Model, Proof, PropertyResult,
+            calls::{Action, Call, History, ObservedList},
+            node_log_hint,
+        },
+        logs::LineError,
     },
     cli::support::file_io,
-    logs::LineError,
     report::{intervals, json::SCHEMA},
 };
 use serde_json::{Value as Json, json};

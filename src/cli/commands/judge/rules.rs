@@ -15,17 +15,17 @@ use crate::base::order::Order as _;
 use crate::{
     checkers::{
         CheckResult, Verdict,
+        logs::{
+            LineError,
+            application::layout::{END_FIELDS, RUN_ENDED},
+            records::ReadOptions,
+        },
         rules::{
             RuleSet,
             log::{FileSummary, Log},
         },
     },
     cli::exit::Code,
-    logs::{
-        LineError,
-        application::layout::{END_FIELDS, RUN_ENDED},
-        records::ReadOptions,
-    },
 };
 use serde_json::json;
 use std::{

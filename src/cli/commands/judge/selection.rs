@@ -5,10 +5,8 @@
 //!   --level, or the default    ──▶ Level   ┴─▶ the level to check, or a usage error
 //! ```
 
-use crate::{
-    checkers::history::{
-        HistoryKind, Model, isolation::Isolation, parse::detect, workloads::Workload,
-    },
+use crate::checkers::{
+    history::{HistoryKind, Model, isolation::Isolation, parse::detect, workloads::Workload},
     logs::history::EventLog,
 };
 use clap::ValueEnum;

@@ -16,12 +16,14 @@ use crate::base::order::CollectTree as _;
 use crate::base::order::Order as _;
 use crate::{
     base::text::encoding::{decode_bytes, normalize_spaces},
-    checkers::history::parse::facts,
-    cli::support::file_io,
-    logs::{
-        history::{EventLog, LogFile},
-        records::ReadOptions,
+    checkers::{
+        history::parse::facts,
+        logs::{
+            history::{EventLog, LogFile},
+            records::ReadOptions,
+        },
     },
+    cli::support::file_io,
 };
 use std::{
     collections::BTreeSet,

@@ -19,7 +19,7 @@ use crate::{
             shell::shell_path,
         },
     },
-    manual::search::scenarios_of,
+    teaching::manual::search::scenarios_of,
 };
 use std::path::{Path, PathBuf};
 

@@ -10,7 +10,7 @@
 use crate::{
     base::text::{encoding::normalize_spaces, source::Span},
     cli::support::{file_io, schema_files},
-    editor::{byte_offset, utf16_offset},
+    teaching::editor::{byte_offset, utf16_offset},
 };
 use serde_json::{Value, json};
 use std::path::PathBuf;

@@ -14,7 +14,7 @@ use crate::{
         source::Span,
         suggestion::{Edit, Fix},
     },
-    editor::{Completion, CompletionKind, Completions, Doc, Finding},
+    teaching::editor::{Completion, CompletionKind, Completions, Doc, Finding},
 };
 use serde_json::{Value, json};
 

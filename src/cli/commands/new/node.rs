@@ -18,7 +18,7 @@ use crate::{
         prelude::*,
         support::{file_io, shell::shell_path},
     },
-    course::{lab, load::Exercise},
+    teaching::course::{lab, load::Exercise},
 };
 use clap::ValueEnum as _;
 use std::path::{Path, PathBuf};

@@ -13,7 +13,7 @@
 use crate::{
     base::text::wrap::paragraph,
     engine::sim::runner::{ExampleScenario, ProtocolFactory},
-    manual::settings,
+    teaching::manual::settings,
 };
 
 /// The protocol-specific parts of a starter scenario.

@@ -14,7 +14,7 @@ use crate::{
     cli::support::threads::{is_past_text_limit, text_limit_message},
     engine::sim::cancel::set_stop_check,
     linux::support::waiting::{Deadline, is_interrupted},
-    playground::{Backend, error_response},
+    teaching::playground::{Backend, error_response},
 };
 use std::{cell::RefCell, io::Write as _, net::TcpStream, time::Duration};
 

@@ -10,7 +10,7 @@
 
 use crate::{
     linux::support::waiting::{Deadline, is_interrupted},
-    playground::{REQUEST_BYTES_MAX, error_response, too_large_message},
+    teaching::playground::{REQUEST_BYTES_MAX, error_response, too_large_message},
 };
 use std::{
     io::{self, ErrorKind, Read as _, Write as _},

@@ -10,13 +10,13 @@ use crate::{
         sanitize::sanitize,
         wrap::{LABEL_WIDTH, labelled},
     },
-    blueprint::actions::{Action, ActionKind, RowAccess},
     checkers::serial::{self, ALL_OR_NOTHING, CHECK, Explanation, IGNORED_BY_DEFAULT},
     cli::{
         prelude::*,
         support::ci::{CiCase, CiFailure, CiOutcome, CiSuite, line_of},
     },
     search::race::Stage,
+    vocabulary::blueprint::actions::{Action, ActionKind, RowAccess},
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -12,9 +12,9 @@
 use crate::base::order::Order as _;
 use crate::{
     base::model_version::Correction,
-    blocks::broker::EXPIRED_SUSPECTS,
     cli::support::{address::ResolvedRun, embedded, program_digests},
     engine::observe::trace::ENGINE_EPOCH,
+    protocols::blocks::broker::EXPIRED_SUSPECTS,
     scenario::{custom_history::without_citation_text, load::edit, plan::Runner, run::Run},
     search::{
         divergence::{Divergence, EventEquality, EventSummary, first_difference},

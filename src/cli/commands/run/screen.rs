@@ -9,16 +9,16 @@
 use super::{ScenarioRunner, expectation, hints};
 use crate::{
     base::text::sanitize::sanitize,
-    causality::protocol::{Occasion, is_eventful, is_short_script},
     cli::support::shell::shell_path,
     engine::sim::runner::StopReason,
-    manual::preset::{footer, omissions_footer},
     report::{
+        causality::protocol::{Occasion, is_eventful, is_short_script},
         screen::{JudgedRun, SummaryContext, brief_screen, verbose_screen, verdict_text},
         story::{Key, RequestStory, Story, can_explain, follow, step_lines},
         timeline::{TimelineOptions, timeline},
     },
     scenario::{accounting::Account, plan::ExpectationResult, presets, run::Run},
+    teaching::manual::preset::{footer, omissions_footer},
 };
 use std::path::Path;
 

@@ -33,8 +33,8 @@ use crate::{
             shell::shell_path,
         },
     },
-    diagnosis::{regression, shrunk::format_sizes},
     report::{
+        diagnosis::{regression, shrunk::format_sizes},
         page::{PageOptions, page},
         screen::{SummaryContext, plain_screen},
     },

@@ -18,11 +18,13 @@ use crate::{
         ids::OpId,
         text::sanitize::{sanitize, sanitize_lines},
     },
-    blocks::{program::fail_seed, traced::TracedRun},
     engine::api::tracer::{Interruption, Step},
-    protocols::key_value::{
-        caller::Store,
-        values::{self, ABSENT, Reading},
+    protocols::{
+        blocks::{program::fail_seed, traced::TracedRun},
+        key_value::{
+            caller::Store,
+            values::{self, ABSENT, Reading},
+        },
     },
 };
 

@@ -5,9 +5,9 @@
 
 use crate::{
     base::{quantity::Probability, settings::Described as _},
-    blocks::traced::{AdminRequest, TracedProgram},
     engine::api::declarations::LoadContext,
     protocols::{
+        blocks::traced::{AdminRequest, TracedProgram},
         key_value::{
             VALUE_BYTES_DEFAULT, VALUE_BYTES_MAX,
             promises::{AfterError, Creation, Durability, Promises},

@@ -7,12 +7,11 @@
 use super::log::{EntryId, Index, Log, Predecessors, Term};
 use crate::{
     base::order::Order as _,
-    causality::spans::TimeSpan,
     checkers::{
         Witness,
         rules::{EventIndex, EventTypes, Events as _, Field, Recorder, Value},
     },
-    report::prelude::*,
+    report::{causality::spans::TimeSpan, prelude::*},
     vocabulary::raft::{APPENDED, APPLIED, COMMITTED, ELECTED, SNAPSHOT_INSTALLED, STEPPED_DOWN},
 };
 use std::sync::Arc;

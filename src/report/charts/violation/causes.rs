@@ -9,10 +9,7 @@ use super::{
     events::Evidence,
     scene::{EVENT, Group, Item, Scene},
 };
-use crate::{
-    causality::trace::reply_to,
-    report::{picture::Colour, prelude::*},
-};
+use crate::report::{causality::trace::reply_to, picture::Colour, prelude::*};
 
 /// Maximum number of causes followed.
 const DEPTH_MAX: usize = 32;

@@ -19,10 +19,12 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    checkers::rules::Value,
+    checkers::{
+        rules::Value,
+        trackers::{copy_keys::full_copies, copy_lags::CopyLags},
+    },
     engine::events::operations::{OpOutcome, Operation},
     report::{event_format::OperationFormatter, picture::Colour, prelude::*},
-    trackers::{copy_keys::full_copies, copy_lags::CopyLags},
 };
 
 /// The fields that can identify a subject, best first. Those of one entry are synonyms.

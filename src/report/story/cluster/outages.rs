@@ -9,13 +9,13 @@
 
 use super::{Placed, Teller};
 use crate::{
-    causality::faults::Fault,
     engine::{
         faults::{CrashMode, FaultAction},
         observe::trace::host_notes::{HostActivity, UnfinishedCall},
         storage::outcome::Fate,
     },
     report::{
+        causality::faults::Fault,
         prelude::*,
         story::{and_list, step::Shape},
         text::{format_duration, plural, sanitize},

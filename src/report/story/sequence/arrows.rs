@@ -12,7 +12,7 @@ use super::{
     super::step::{ArrowStyle, Mark, Shape},
     Row,
 };
-use crate::{causality::trace::index_of, report::prelude::*};
+use crate::report::{causality::trace::index_of, prelude::*};
 
 const RANK_MAX: u8 = 3;
 /// Enough for a message, its request and the cause of that.

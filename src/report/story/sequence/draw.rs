@@ -10,9 +10,9 @@ use super::{
     flights::FarEnd,
 };
 use crate::{
-    causality::faults::node_at,
     engine::network::Endpoint,
     report::{
+        causality::faults::node_at,
         labels::{block_width, fit_lines, shorten, text_width},
         picture::{BADGE_RADIUS, FONT_SIZE, LINE_HEIGHT, MARGIN, Picture, Width},
         prelude::*,

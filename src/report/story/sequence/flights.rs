@@ -13,9 +13,9 @@ use super::{
     super::step::{Mark, Shape},
     Row,
 };
-use crate::{
+use crate::report::{
     causality::trace::{arrival_of, index_of, send_of},
-    report::prelude::*,
+    prelude::*,
 };
 
 /// A quicker message stays level, even if its row is that of its arrival, as for a duplicate.

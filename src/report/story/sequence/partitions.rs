@@ -13,9 +13,11 @@ use super::{
     Row,
 };
 use crate::{
-    causality::faults::{node_at, sides},
     engine::network::Endpoint,
-    report::prelude::*,
+    report::{
+        causality::faults::{node_at, sides},
+        prelude::*,
+    },
 };
 use std::ops::Range;
 

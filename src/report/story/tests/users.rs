@@ -13,7 +13,6 @@ use crate::{
         text::source::EditedText,
         time::{Duration, Time},
     },
-    causality::protocol::Method,
     engine::{
         api::{
             context::Ctx,
@@ -24,6 +23,7 @@ use crate::{
         observe::trace::Recording,
         storage::disk::FileName,
     },
+    report::causality::protocol::Method,
     scenario::{load::load, registry::Registry, slicing::Unsliced},
 };
 use serde::{Deserialize, Serialize};

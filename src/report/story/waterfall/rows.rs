@@ -10,23 +10,29 @@
 use super::{Mark, Owner, Row, RowKind};
 use crate::{
     base::ids::OpId,
-    blueprint::{
-        architecture::ComponentKind,
-        events::{EventKind, is_data},
-    },
-    causality::{
-        graph::Place,
-        system::{
-            activity::{Activity, Event, kind_of, role_of},
-            executions::{Execution, Performed},
-        },
-    },
     engine::{
         events::signal::Signal,
         observe::work::{ActionEffect, Input},
     },
-    report::{event_format::OperationFormatter, prelude::*, text::format_duration},
-    vocabulary::sentences::describe_event,
+    report::{
+        causality::{
+            graph::Place,
+            system::{
+                activity::{Activity, Event, kind_of, role_of},
+                executions::{Execution, Performed},
+            },
+        },
+        event_format::OperationFormatter,
+        prelude::*,
+        text::format_duration,
+    },
+    vocabulary::{
+        blueprint::{
+            architecture::ComponentKind,
+            events::{EventKind, is_data},
+        },
+        sentences::describe_event,
+    },
 };
 
 /// Returns the request with the longest time from the start to the end of its executions.

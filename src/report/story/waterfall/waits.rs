@@ -9,12 +9,12 @@
 
 use super::super::step::ActionPart;
 use crate::{
-    causality::{
-        graph::Place,
-        system::executions::{self, Execution, Performed},
-    },
     engine::observe::work::{Work, WorkNote},
     report::{
+        causality::{
+            graph::Place,
+            system::executions::{self, Execution, Performed},
+        },
         charts::deadlock::{MEMBERS_MAX, Waiter},
         picture::Badge,
         prelude::*,

@@ -22,7 +22,6 @@ use crate::{
         playground_module::not_in_playground,
         sampler::Sampler,
     },
-    blocks::traced::THREADS_CHOICE,
     engine::{
         faults::{
             FaultAction, FaultCondition, FaultDuration, FaultRule,
@@ -38,6 +37,7 @@ use crate::{
         },
         sim::{clock::ClockSkew, variation::SetupVariation},
     },
+    protocols::blocks::traced::THREADS_CHOICE,
     scenario::{prelude::*, resolve::fixed},
 };
 use std::sync::Arc;

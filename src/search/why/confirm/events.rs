@@ -5,12 +5,12 @@
 
 use super::{super::FailingRun, Confirmer};
 use crate::{
-    blueprint::events::EventKind,
     checkers::{
         FindingKind,
         rules::{Events as _, Recorder},
     },
     search::prelude::*,
+    vocabulary::blueprint::events::EventKind,
 };
 
 impl Confirmer<'_> {

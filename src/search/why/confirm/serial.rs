@@ -16,12 +16,6 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
-    blueprint::{
-        Blueprint,
-        actions::ActionKind,
-        events::EventKind,
-        schedule::{Actor, Schedule},
-    },
     checkers::serial::{Answer, Comparison, Outcome, Role},
     engine::events::format::DynamicValue,
     scenario::{
@@ -29,6 +23,12 @@ use crate::{
         schedules::{self, EVENTS_MAX},
     },
     search::prelude::*,
+    vocabulary::blueprint::{
+        Blueprint,
+        actions::ActionKind,
+        events::EventKind,
+        schedule::{Actor, Schedule},
+    },
 };
 use std::collections::BTreeMap;
 

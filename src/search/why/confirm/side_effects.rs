@@ -19,10 +19,10 @@ use super::{
 };
 use crate::{
     base::table::Table,
-    blueprint::{actions::ActionKind, events::EventKind},
     checkers::serial::{Answer, Outcome},
     scenario::schedules::{self, EVENTS_MAX, SEED},
     search::{prelude::*, race::Bench},
+    vocabulary::blueprint::{actions::ActionKind, events::EventKind},
 };
 use std::ops::ControlFlow;
 

@@ -5,7 +5,9 @@
 //! Nor is a handler that no longer starts: it may have run only to compensate for the failure.
 
 use super::{serial::SerialRuns, totals::WORK_PERCENT_MIN};
-use crate::{base::table::Table, blueprint::events::EventKind, checkers::serial::Outcome};
+use crate::{
+    base::table::Table, checkers::serial::Outcome, vocabulary::blueprint::events::EventKind,
+};
 
 /// Fewer successes of a handler can disappear by chance.
 const SUCCESSES_MIN: u64 = 4;

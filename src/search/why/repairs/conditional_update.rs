@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
-    blueprint::{
+    vocabulary::blueprint::{
         actions::{ActionKind, ListRole},
         sql_text::{Clauses, Edit, Verb},
     },

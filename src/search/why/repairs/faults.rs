@@ -7,9 +7,9 @@
 use super::super::{Change, FailingRun, fault_path};
 use crate::{
     base::{order::Order as _, symbol::Symbol},
-    blueprint::actions::{Action, Code},
     scenario::model::Event,
     search::prelude::*,
+    vocabulary::blueprint::actions::{Action, Code},
 };
 
 /// Keeps each fault at its action, or moves it to the next one of its handler if that action is gone.

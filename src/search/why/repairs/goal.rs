@@ -4,7 +4,7 @@
 
 use crate::{
     base::text::source::{SyntaxKind, SyntaxNode, SyntaxTree},
-    blueprint::{Blueprint, architecture::LinkKind, sql_text::SqlText},
+    vocabulary::blueprint::{Blueprint, architecture::LinkKind, sql_text::SqlText},
 };
 
 pub(super) struct Goal<'a> {

@@ -5,7 +5,7 @@
 use super::super::Override;
 use crate::{
     base::{symbol::Symbol, text::source::indentation},
-    blueprint::{
+    vocabulary::blueprint::{
         actions::{self, ActionKind, Code, Handler, List, ListRole},
         sql_text::SqlText,
     },

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
-    blueprint::{
+    vocabulary::blueprint::{
         Blueprint,
         actions::ActionKind,
         events::EventKind,

@@ -11,13 +11,15 @@
 use super::{CasFail, ValueEncoding, intern};
 use crate::{
     base::text::diagnostic::suggest,
-    checkers::history::{
-        calls::{Action, Call, History, ListRef, Observed, ObservedList, Value},
-        linearizability::models::Model,
-    },
-    logs::{
-        history::{Event, EventKind, EventLog},
-        records::{Raw, RawValue},
+    checkers::{
+        history::{
+            calls::{Action, Call, History, ListRef, Observed, ObservedList, Value},
+            linearizability::models::Model,
+        },
+        logs::{
+            history::{Event, EventKind, EventLog},
+            records::{Raw, RawValue},
+        },
     },
 };
 

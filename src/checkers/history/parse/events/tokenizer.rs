@@ -9,8 +9,8 @@
 //! A prefix-free set splits a string in at most one way, so two strings are equal exactly when
 //! their token lists are. Token lists are shorter and identify the individual appends.
 
-use crate::logs::history::{EventKind, EventLog};
-use crate::{base::table::Set, logs::records::RawValue};
+use crate::checkers::logs::history::{EventKind, EventLog};
+use crate::{base::table::Set, checkers::logs::records::RawValue};
 use std::borrow::Cow;
 
 /// The sorted strings that were appended or written. Empty if they cannot tokenize every value

@@ -12,12 +12,14 @@
 use super::FactLogBuilder;
 use crate::{
     base::ids::{ClientId, EventId},
-    checkers::prelude::*,
-    logs::{
-        LineError,
-        history::{Event, EventKind, EventLog},
-        nodes::ids::IdInterner,
-        records::Raw,
+    checkers::{
+        logs::{
+            LineError,
+            history::{Event, EventKind, EventLog},
+            nodes::ids::IdInterner,
+            records::Raw,
+        },
+        prelude::*,
     },
 };
 use serde_json::Value as Json;

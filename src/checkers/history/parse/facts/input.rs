@@ -9,16 +9,18 @@
 
 use super::{FactLog, reader::FactLogBuilder};
 use crate::{
-    checkers::prelude::*,
-    engine::events::custom::CustomTypeInfo,
-    logs::{
-        LineError,
-        nodes::lines::{CONTENT_FIELDS, Content, Line, misplaced_content},
-        records::{
-            Clock, Entry, Field, FieldMap, NODE_FIELDS, Raw, RawValue, ReadOptions, Record,
-            Relevance, Role, Skipped, TIME_FIELDS, find_word, read_records, scan_entries,
+    checkers::{
+        logs::{
+            LineError,
+            nodes::lines::{CONTENT_FIELDS, Content, Line, misplaced_content},
+            records::{
+                Clock, Entry, Field, FieldMap, NODE_FIELDS, Raw, RawValue, ReadOptions, Record,
+                Relevance, Role, Skipped, TIME_FIELDS, find_word, read_records, scan_entries,
+            },
         },
+        prelude::*,
     },
+    engine::events::custom::CustomTypeInfo,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -14,23 +14,26 @@ use crate::{
         ids::{ClientId, EventId},
         symbol::intern,
     },
-    checkers::{prelude::*, support::verdicts::ByNode},
+    checkers::{
+        logs::{
+            LineError,
+            nodes::{
+                FORMAT,
+                lines::{Content, Event, Header, Line},
+                payload::{Payload, PayloadDecoder, to_json},
+                schema::read_types,
+            },
+            records::RawValue,
+        },
+        prelude::*,
+        support::verdicts::ByNode,
+    },
     engine::{
         events::{
             custom::{CustomTypeInfo, CustomValue, ValueRole},
             facts::Placement,
         },
         sim::runner::{RunSummary, StopReason},
-    },
-    logs::{
-        LineError,
-        nodes::{
-            FORMAT,
-            lines::{Content, Event, Header, Line},
-            payload::{Payload, PayloadDecoder, to_json},
-            schema::read_types,
-        },
-        records::RawValue,
     },
 };
 use serde_json::Value as Json;

@@ -5,8 +5,7 @@
 //! ```
 
 use super::{super::Log, FileReader};
-use crate::{
-    checkers::prelude::*,
+use crate::checkers::{
     logs::{
         application::{
             found::{Candidates, Found},
@@ -15,6 +14,7 @@ use crate::{
         },
         records::Record,
     },
+    prelude::*,
 };
 use std::borrow::Cow;
 

@@ -11,7 +11,6 @@ use super::{
 };
 use crate::{
     base::{order::Order as _, text::plural::plural},
-    blueprint::schedule::{row_count, row_deletions},
     checkers::{
         prelude::*,
         serial::{
@@ -19,7 +18,10 @@ use crate::{
             outcome::{Outcome, WrittenRow},
         },
     },
-    vocabulary::sentences::describe_event,
+    vocabulary::{
+        blueprint::schedule::{row_count, row_deletions},
+        sentences::describe_event,
+    },
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,9 +11,8 @@ use super::{
 };
 use crate::{
     base::fields::Scalar,
-    blueprint::events::EventKind,
     checkers::serial::outcome::{Outcome, Role},
-    vocabulary::accesses::AccessKind,
+    vocabulary::{accesses::AccessKind, blueprint::events::EventKind},
 };
 
 const DEADLOCK_DETECTED: &str = "40P01";

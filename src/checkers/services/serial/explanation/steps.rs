@@ -12,7 +12,6 @@ use crate::{
         symbol::Symbol,
         text::plural::plural,
     },
-    blueprint::{events::EventKind, schedule::COUNTED},
     checkers::{
         prelude::*,
         serial::{
@@ -20,7 +19,10 @@ use crate::{
             outcome::{Effect, Execution, Values, WrittenRow},
         },
     },
-    vocabulary::accesses::AccessKind,
+    vocabulary::{
+        accesses::AccessKind,
+        blueprint::{events::EventKind, schedule::COUNTED},
+    },
 };
 use std::fmt::Display;
 

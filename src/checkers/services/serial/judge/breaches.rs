@@ -8,7 +8,6 @@ use super::{
     Acceptance, Actor, Answer, Breach, Contrast, Damage, Difference, Execution, Judge, Mismatch,
 };
 use crate::{
-    blueprint::events::EventKind,
     checkers::{
         prelude::*,
         serial::{
@@ -17,6 +16,7 @@ use crate::{
             outcome::{Outcome, Role},
         },
     },
+    vocabulary::blueprint::events::EventKind,
 };
 use std::collections::BTreeSet;
 

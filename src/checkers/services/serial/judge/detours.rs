@@ -6,7 +6,7 @@
 //! ```
 
 use super::{Access, Judge, Outcome};
-use crate::{base::symbol::Symbol, blueprint::schedule::Point};
+use crate::{base::symbol::Symbol, vocabulary::blueprint::schedule::Point};
 
 /// A loop that waits repeats an access any number of times, and only its first retry is new.
 const REPETITIONS_MAX: usize = 1;

@@ -8,7 +8,7 @@
 use super::{Outcome, Role};
 use crate::{
     base::order::Order as _,
-    blueprint::schedule::{Schedule, SerialOrder},
+    vocabulary::blueprint::schedule::{Schedule, SerialOrder},
 };
 
 /// The number of delayed jobs that are placed one by one. Each place costs a run for each order.

@@ -11,8 +11,9 @@ use super::{
     variation::{Source, Variation},
 };
 use crate::{
-    base::order::Order as _, blueprint::schedule::Point, checkers::prelude::*,
-    vocabulary::accesses::AccessKind,
+    base::order::Order as _,
+    checkers::prelude::*,
+    vocabulary::{accesses::AccessKind, blueprint::schedule::Point},
 };
 use std::collections::BTreeSet;
 

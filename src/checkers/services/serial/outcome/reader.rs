@@ -10,16 +10,6 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
-    blueprint::{
-        Blueprint,
-        actions::TriggerKind,
-        architecture::ComponentKind,
-        events::{EventKind, is_data},
-        schedule::{
-            COOKIE, COUNTED, EXCEPTION, FILLED, ITEM, MARKUP, ORIGINAL, REMOVED, STALE, STORED,
-            TEXT, UNCHANGED,
-        },
-    },
     checkers::prelude::*,
     engine::events::{
         custom::DecodedValue,
@@ -28,6 +18,16 @@ use crate::{
     sql,
     vocabulary::{
         accesses::{AccessBegan, AccessEnded, DelayEnded, ExecutionBegan},
+        blueprint::{
+            Blueprint,
+            actions::TriggerKind,
+            architecture::ComponentKind,
+            events::{EventKind, is_data},
+            schedule::{
+                COOKIE, COUNTED, EXCEPTION, FILLED, ITEM, MARKUP, ORIGINAL, REMOVED, STALE, STORED,
+                TEXT, UNCHANGED,
+            },
+        },
         system::{RowChanged, RowCommitted, ScheduleEnded},
     },
 };

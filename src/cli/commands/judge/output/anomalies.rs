@@ -7,15 +7,17 @@
 
 use super::{Arguments, Code, HistoryReport, elide_long_tokens};
 use crate::{
-    checkers::history::{
-        isolation::{
-            self, Isolation, IsolationVerdict, LevelResult, ObjectKind, TransactionLog,
-            TransactionSummary,
+    checkers::{
+        history::{
+            isolation::{
+                self, Isolation, IsolationVerdict, LevelResult, ObjectKind, TransactionLog,
+                TransactionSummary,
+            },
+            node_log_hint,
+            workloads::{self, InvariantResult, Workload},
         },
-        node_log_hint,
-        workloads::{self, InvariantResult, Workload},
+        logs::history::EventLog,
     },
-    logs::history::EventLog,
     report::{cycle, json::SCHEMA},
 };
 use serde_json::json;

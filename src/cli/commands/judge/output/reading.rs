@@ -10,7 +10,7 @@ use super::{super::selection::Subject, Arguments, Code, ERRORS_MAX, HistoryRepor
 use crate::base::order::CollectTree as _;
 use crate::{
     base::{table::Set, time::Duration},
-    logs::{
+    checkers::logs::{
         LineError,
         history::{EventLog, Order},
     },

@@ -10,7 +10,6 @@ use crate::{
         text::source::EditedText,
         time::Duration,
     },
-    causality::protocol::Method,
     engine::{
         api::{
             context::Ctx,
@@ -20,7 +19,7 @@ use crate::{
         },
         observe::trace::Recording,
     },
-    report::story::Story,
+    report::{causality::protocol::Method, story::Story},
     scenario::{load::load, registry::Registry, slicing::Unsliced},
 };
 use serde::{Deserialize, Serialize};

@@ -1,0 +1,133 @@
+//! The sockets whose peers are on other hosts.
+//!
+//! ```text
+//!   connect · send · close ──▶ `Tcp` ──▶ segments        segments ──▶ `Tcp` ──notices──▶ the sockets
+//! ```
+
+use super::{
+    Address, Family, SocketId, Sockets, State, Transport,
+    stream::{Peer, Stream},
+};
+use crate::{
+    engine::api::host_tracer::{ConnectionId, Segment},
+    linux::kernel::{
+        Error,
+        tcp::{Notice, Timeouts},
+    },
+};
+use std::net::SocketAddr;
+
+impl Sockets {
+    /// Begins to connect a socket to another host.
+    pub(super) fn connect_to_host(&mut self, id: SocketId, to: SocketAddr) -> Result<(), Error> {
+        let SocketAddr::V4(remote) = to else { return Err(Error::NetworkUnreachable) };
+        if !self.host.knows(*remote.ip()) {
+            return Err(Error::NetworkUnreachable);
+        }
+        if self.get(id).local_ip().is_some_and(|bound| bound.ip().is_loopback()) {
+            return Err(Error::Invalid);
+        }
+        self.aim(id, Address::Ip(to))?;
+        let Some(SocketAddr::V4(local)) = self.get(id).local_ip() else {
+            return Err(Error::NetworkUnreachable);
+        };
+        let connection = self.tcp.open(local, remote);
+        self.attach(id, connection, State::Connecting(connection));
+        Ok(())
+    }
+
+    fn attach(&mut self, id: SocketId, connection: ConnectionId, state: State) {
+        self.by_connection.insert(connection, id);
+        self.tcp.set_timeouts(connection, self.get(id).options.timeouts);
+        self.get_mut(id).state = state;
+        self.changed.insert(id);
+    }
+
+    pub(crate) fn is_connecting(&self, id: SocketId) -> bool {
+        matches!(self.get(id).state, State::Connecting(_))
+    }
+
+    pub(crate) fn set_timeouts(&mut self, id: SocketId, timeouts: Timeouts) {
+        self.get_mut(id).options.timeouts = timeouts;
+        if let State::Connecting(connection)
+        | State::Connected(Stream { peer: Peer::Remote(connection), .. }) = self.get(id).state
+        {
+            self.tcp.set_timeouts(connection, timeouts);
+        }
+    }
+
+    /// Leaves a socket's connection to the kernel.
+    pub(super) fn detach(&mut self, connection: ConnectionId, aborts: bool) {
+        self.by_connection.remove(&connection);
+        self.tcp.close(connection, aborts);
+    }
+
+    /// Closes every socket, as the end of all processes does.
+    pub(crate) fn close_all(&mut self) {
+        while let Some((&id, _)) = self.table.last() {
+            // A connection that was never accepted ends with its listener.
+            let listener = self.table.iter().find(|(_, socket)| socket.is_listening());
+            self.close(listener.map_or(id, |(id, _)| *id));
+        }
+        self.changed.clear();
+    }
+
+    pub(crate) fn receive_segment(&mut self, segment: &Segment) {
+        let is_listening = self.listener_at(&Address::Ip(segment.to.into())).is_some();
+        self.tcp.receive(segment, is_listening);
+        self.apply_notices();
+    }
+
+    pub(crate) fn expire_timers(&mut self) {
+        self.tcp.expire();
+        self.apply_notices();
+    }
+
+    fn apply_notices(&mut self) {
+        for (connection, notice) in self.tcp.take_notices() {
+            if notice == Notice::Incoming {
+                self.queue_incoming(connection);
+                continue;
+            }
+            let id = *self.by_connection.get(&connection).expect("an open connection has a socket");
+            self.changed.insert(id);
+            let socket = self.get_mut(id);
+            match (notice, &mut socket.state) {
+                (Notice::Established, state) => *state = State::Connected(remote(connection)),
+                (Notice::Bytes(bytes), State::Connected(stream)) => {
+                    stream.inbox.extend(bytes);
+                    socket.arrivals += 1;
+                }
+                (Notice::Finished, State::Connected(stream)) => stream.has_peer_finished = true,
+                (Notice::Room, _) => {}
+                (Notice::Failed(error), State::Connected(_)) => self.fail_stream(id, error),
+                (Notice::Failed(error), _) => {
+                    self.by_connection.remove(&connection);
+                    self.fail_in_background(id, error);
+                }
+                (notice, _) => unreachable!("{notice:?} follows the start of a connection"),
+            }
+        }
+    }
+
+    fn queue_incoming(&mut self, connection: ConnectionId) {
+        let (local, remote_address) = self.tcp.addresses(connection);
+        let local = Address::Ip(local.into());
+        let listener = self.listener_at(&local).expect("only a listener accepts");
+        let family = self.get(listener).family;
+        assert!(family != Family::Unix, "a Unix socket has no port");
+        let options = self.get(listener).options.clone();
+
+        let id = self.open(family, Transport::Stream);
+        let socket = self.get_mut(id);
+        socket.options = options;
+        socket.local = Some(local);
+        socket.remote = Some(Address::Ip(remote_address.into()));
+        self.attach(id, connection, State::Connected(remote(connection)));
+        self.enqueue(listener, id);
+    }
+}
+
+fn remote(connection: ConnectionId) -> Stream {
+    Stream { peer: Peer::Remote(connection), ..Stream::default() }
+}

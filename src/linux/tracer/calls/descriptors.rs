@@ -1,0 +1,182 @@
+//! The calls that close, control and lock descriptors, and the creation of those of the kernel.
+//!
+//! ```text
+//!   a close ──▶ the tracer drops its copy first        a lock that would block ──▶ tried without waiting
+//! ```
+//!
+//! The two descriptors that the tracer has put into every process look closed to the program.
+
+use super::prelude::*;
+use crate::linux::tracer::{
+    control::Held,
+    descriptors::Descriptor,
+    filter::{TRACED_FCNTLS, TRACED_IOCTLS},
+    launch::FIRST_HIDDEN,
+    machine::Machine,
+};
+use nix::unistd::Pid;
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+use std::{
+    mem::offset_of,
+    os::fd::{AsFd as _, RawFd},
+    rc::Rc,
+};
+
+/// A hint about the lifetime of data, which a disk may ignore.
+const F_SET_RW_HINT: c_int = 1036;
+/// The second byte of the requests for terminals.
+const TERMINAL_REQUEST: u32 = b'T' as u32;
+
+pub(super) fn blocks(copy: &Held) -> Result<bool, Failure> {
+    Ok(!fcntl_getfl(copy)?.contains(OFlags::NONBLOCK))
+}
+
+impl Call<'_, '_> {
+    /// Gives the program its end of a channel. `flags` may have `O_NONBLOCK` and `O_CLOEXEC`.
+    pub(super) fn install(
+        &mut self,
+        object: Object,
+        end: Held,
+        flags: c_int,
+    ) -> Result<u64, Failure> {
+        if flags & libc::O_NONBLOCK != 0 {
+            fcntl_setfl(&end, OFlags::NONBLOCK)?;
+        }
+        let Machine { control, threads, group, .. } = &mut *self.machine;
+        let tracee = &mut threads.get_mut(&self.thread).expect("the thread is alive").tracee;
+        let given = control.give(tracee, group, end.as_fd(), flags & libc::O_CLOEXEC != 0)?;
+        self.machine.may_have_closed |= given.is_none();
+        let number = given.ok_or(Errno::EMFILE)?;
+        let descriptor =
+            Descriptor { copy: Some(Rc::new(end)), ..Descriptor::new(Kind::Channel(object)) };
+        self.machine.process(self.process).descriptors.insert(number, descriptor);
+        Ok(number as u64)
+    }
+
+    /// Opens a timer or a signal file, which is never writable.
+    pub(super) fn open_event_file(&mut self, object: Object, flags: c_int) -> Result<u64, Failure> {
+        let end = self.machine.channels.create(object)?;
+        self.machine.show_input(object, false, Some(end.as_fd()));
+        self.install(object, end, flags)
+    }
+
+    /// Parks the thread, or fails if its descriptor does not block.
+    pub(super) fn block_on(&mut self, copy: &Held, timeout: Option<Duration>) -> Served {
+        if blocks(copy)? { self.retry_later(timeout) } else { Err(Errno::EAGAIN.into()) }
+    }
+
+    /// Drops what is known of descriptors that Linux is about to close.
+    pub(super) fn forget(&mut self, first: RawFd, last: RawFd) {
+        let descriptors = &mut self.machine.process(self.process).descriptors;
+        descriptors.retain(|number, _| !(first..=last).contains(number));
+        self.machine.may_have_closed = true;
+        self.wake_io();
+    }
+
+    /// Serves a call that closes a descriptor, or replaces it.
+    pub(super) fn close(&mut self, descriptor: u64) -> Served {
+        if [descriptor, self.arguments[0]].iter().any(|it| *FIRST_HIDDEN <= *it as RawFd) {
+            return Err(Errno::EBADF.into());
+        }
+        self.forget(descriptor as RawFd, descriptor as RawFd);
+        Ok(Reply::Pass)
+    }
+
+    pub(super) fn close_range(&mut self, first: u32, last: u32, flags: u32) -> Served {
+        if last < first {
+            return Err(Errno::EINVAL.into());
+        }
+        let last = last.min(*FIRST_HIDDEN as u32 - 1);
+        if last < first {
+            return DONE;
+        }
+        if flags & libc::CLOSE_RANGE_CLOEXEC == 0 {
+            self.forget(first as RawFd, last as RawFd);
+        }
+        value(self.run_changed(self.with_argument(1, last.into()))?)
+    }
+
+    pub(super) fn control_descriptor(
+        &mut self,
+        descriptor: u64,
+        command: c_int,
+        argument: u64,
+    ) -> Served {
+        if *FIRST_HIDDEN <= descriptor as RawFd {
+            return Err(Errno::EBADF.into());
+        }
+        match command {
+            libc::F_SETLKW => self.wait_for_lock(libc::F_SETLK),
+            libc::F_OFD_SETLKW => self.wait_for_lock(libc::F_OFD_SETLK),
+            libc::F_GETLK | libc::F_OFD_GETLK => self.find_lock(argument),
+            libc::F_SETLK | libc::F_OFD_SETLK => {
+                self.wake_io();
+                Ok(Reply::Pass)
+            }
+            _ if TRACED_FCNTLS.contains(&command) => Ok(Reply::Pass),
+            F_SET_RW_HINT => DONE,
+            _ => self.refuse(format!("the command {command} of `fcntl`"), Errno::EINVAL),
+        }
+    }
+
+    fn wait_for_lock(&mut self, command: c_int) -> Served {
+        let result = self.run_changed(self.with_argument(1, command as u64))?;
+        self.conclude_lock(result)
+    }
+
+    pub(super) fn lock_file(&mut self, operation: c_int) -> Served {
+        if operation & libc::LOCK_NB != 0 {
+            self.wake_io();
+            return Ok(Reply::Pass);
+        }
+        let result = self.run_changed(self.with_argument(1, (operation | libc::LOCK_NB) as u64))?;
+        self.conclude_lock(result)
+    }
+
+    fn conclude_lock(&mut self, result: i64) -> Served {
+        if result == -(Errno::EAGAIN as i64) {
+            return self.retry_later(None);
+        }
+        self.wake_io();
+        value(result)
+    }
+
+    /// Gives the holder of a lock its virtual id.
+    fn find_lock(&mut self, lock: u64) -> Served {
+        let result = self.run()?;
+        let holder = lock.saturating_add(offset_of!(libc::flock, l_pid) as u64);
+        let kind = self.memory.read_u32(lock)? as i16;
+        let real = self.memory.read_u32(holder)?.cast_signed();
+        if result == 0 && c_int::from(kind) != libc::F_UNLCK && real > 0 {
+            let id = self.machine.virtual_id(Pid::from_raw(real));
+            self.memory.write_u32(holder, id.map_or(0, |id| id.0.cast_unsigned()))?;
+        }
+        value(result)
+    }
+
+    pub(super) fn control_device(
+        &mut self,
+        descriptor: u64,
+        request: u32,
+        argument: u64,
+    ) -> Served {
+        let kind = self.kind(descriptor)?;
+        if let Some(socket) = self.carried_socket(kind) {
+            if request == libc::FIONREAD as u32 {
+                let count = self.machine.kernel.sockets.unread_bytes(socket);
+                self.memory.write_u32(argument, count as u32)?;
+                return DONE;
+            }
+            if let Some(served) = self.describe_interface(request, argument) {
+                return served;
+            }
+        }
+        match request {
+            _ if TRACED_IOCTLS.contains(&request.cast_signed()) => Ok(Reply::Pass),
+            // No descriptor is a terminal, and ext4 cannot clone a file.
+            _ if request >> 8 & 0xff == TERMINAL_REQUEST => Err(Errno::ENOTTY.into()),
+            _ if request == libc::FICLONE as u32 => Err(Errno::EOPNOTSUPP.into()),
+            _ => self.refuse(format!("the request {request:#x} of `ioctl`"), Errno::ENOTTY),
+        }
+    }
+}

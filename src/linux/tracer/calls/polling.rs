@@ -1,0 +1,144 @@
+//! The calls that wait for several descriptors.
+//!
+//! ```text
+//!   the tracer polls its copies of them, without a timeout ──none is ready──▶ the thread parks
+//! ```
+//!
+//! So a parked thread's next try needs no stop.
+
+use super::prelude::*;
+use crate::linux::tracer::{channels::NO_WAIT, launch::FIRST_HIDDEN, memory::Field as _};
+use rustix::{
+    buffer::spare_capacity,
+    event::{PollFd, PollFlags, epoll, poll},
+    io::retry_on_intr,
+};
+use std::os::fd::AsFd;
+
+/// Linux may return fewer events than there is room for too.
+const EVENTS_MAX: c_int = 1024;
+
+/// Returns the events of a descriptor, among those asked for and the ones that are always reported.
+pub(super) fn events_of(descriptor: &impl AsFd, wanted: PollFlags) -> Result<PollFlags, Failure> {
+    let mut one = [PollFd::new(descriptor, wanted)];
+    retry_on_intr(|| poll(&mut one, Some(&NO_WAIT)))?;
+    Ok(one[0].revents())
+}
+
+impl Call<'_, '_> {
+    fn events(&mut self, descriptor: u64, wanted: PollFlags) -> Result<PollFlags, Failure> {
+        match self.copy_of(descriptor) {
+            Ok(copy) => events_of(&copy, wanted),
+            Err(Failure::Error(Errno::EBADF)) => Ok(PollFlags::NVAL),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    pub(super) fn poll(
+        &mut self,
+        array: u64,
+        count: u64,
+        timeout: Option<Duration>,
+        mask: u64,
+    ) -> Served {
+        const ENTRY_BYTES: usize = size_of::<libc::pollfd>();
+        if count > *FIRST_HIDDEN as u64 {
+            return Err(Errno::EINVAL.into());
+        }
+        let mut entries = self.memory.read(array, count as usize * ENTRY_BYTES)?;
+        let mut ready = 0;
+        for entry in entries.chunks_mut(ENTRY_BYTES) {
+            let wanted = PollFlags::from_bits_retain(u32_at(entry, 4) as u16);
+            let events = match u64::try_from(u32_at(entry, 0).cast_signed()) {
+                Ok(descriptor) => self.events(descriptor, wanted)?,
+                Err(_) => PollFlags::empty(),
+            };
+            events.bits().store(&mut entry[6..]);
+            ready += usize::from(!events.is_empty());
+        }
+        if ready == 0 {
+            self.wait_with_mask(Wait::Io, timeout, mask)?;
+        }
+        self.memory.write(array, &entries)?;
+        value(ready)
+    }
+
+    pub(super) fn select(&mut self, fraction: Fraction, mask: u64) -> Served {
+        let [count, reading, writing, exceptional, time, _] = self.arguments;
+        let count =
+            usize::try_from((count as c_int).min(*FIRST_HIDDEN)).map_err(|_| Errno::EINVAL)?;
+        let timeout = self.memory.read_timeout(time, fraction)?;
+        let mut ready = 0;
+        let mut results = Vec::new();
+        for (address, wanted) in [
+            (reading, PollFlags::IN | PollFlags::HUP | PollFlags::ERR),
+            (writing, PollFlags::OUT | PollFlags::ERR),
+            (exceptional, PollFlags::PRI),
+        ] {
+            if address != 0 {
+                let mut set = self.memory.read_words(address, count.div_ceil(64))?;
+                ready += self.keep_ready(&mut set, count, wanted)?;
+                results.push((address, set));
+            }
+        }
+
+        let waited = if ready == 0 { self.wait_with_mask(Wait::Io, timeout, mask) } else { Ok(()) };
+        if self.pending.has_waited && !matches!(waited, Err(Failure::Parked)) {
+            let left = self.time_left();
+            self.memory.write_if_asked(time, &time_bytes(left, fraction))?;
+        }
+        waited?;
+        for (address, set) in results {
+            self.memory.write_words(address, &set)?;
+        }
+        value(ready)
+    }
+
+    /// Clears the bits of the descriptors that are not ready, and counts the others.
+    fn keep_ready(
+        &mut self,
+        set: &mut [u64],
+        count: usize,
+        wanted: PollFlags,
+    ) -> Result<usize, Failure> {
+        let mut ready = 0;
+        for descriptor in 0..count {
+            let word = &mut set[descriptor / 64];
+            let bit = 1 << (descriptor % 64);
+            if *word & bit == 0 {
+                continue;
+            }
+            let events = self.events(descriptor as u64, wanted)?;
+            if events.contains(PollFlags::NVAL) {
+                return Err(Errno::EBADF.into());
+            } else if events.intersects(wanted) {
+                ready += 1;
+            } else {
+                *word &= !bit;
+            }
+        }
+        Ok(ready)
+    }
+
+    /// The tracer waits on the program's own instance of `epoll`, so edges are consumed as in Linux.
+    pub(super) fn wait_for_events(&mut self, timeout: Option<Duration>, mask: u64) -> Served {
+        let [descriptor, array, room, ..] = self.arguments;
+        if room as c_int <= 0 {
+            return Err(Errno::EINVAL.into());
+        }
+        let instance = self.copy_of(descriptor)?;
+        let mut events = Vec::with_capacity((room as c_int).min(EVENTS_MAX) as usize);
+        retry_on_intr(|| epoll::wait(&instance, spare_capacity(&mut events), Some(&NO_WAIT)))?;
+        if events.is_empty() {
+            self.wait_with_mask(Wait::Io, timeout, mask)?;
+        }
+
+        let mut bytes = Vec::new();
+        for &epoll::Event { flags, data, .. } in &events {
+            bytes.extend(flags.bits().to_ne_bytes());
+            bytes.extend(data.u64().to_ne_bytes());
+        }
+        self.memory.write(array, &bytes)?;
+        value(events.len())
+    }
+}
