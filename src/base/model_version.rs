@@ -14,7 +14,7 @@ use std::fmt;
 /// A version of the simulator's models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(transparent)]
-pub(crate) struct ModelVersion(u32);
+pub struct ModelVersion(u32);
 
 impl ModelVersion {
     /// The version of the files that releases up to 3e164f3c saved, which state none. Version 2

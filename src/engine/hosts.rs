@@ -330,7 +330,7 @@ impl<P: Protocol> Hosts<'_, P> {
     /// Returns whether this is a near run or a calm script, whose length a search has usually chosen.
     pub(crate) fn is_shrunk_run(&self) -> bool {
         let setup = self.setup();
-        setup.script.otherwise == ScriptFallback::Calm || setup.options().variation.is_some()
+        setup.script.otherwise == ScriptFallback::Calm || setup.variation.is_some()
     }
 
     /// Tells stories that a node's program has opened these files for reading.

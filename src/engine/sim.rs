@@ -15,7 +15,6 @@ pub(super) mod event;
 mod interruption;
 pub(crate) mod limits;
 pub(super) mod node;
-pub(crate) mod options;
 pub(super) mod payloads;
 pub(crate) mod progress;
 pub(super) mod random_source;

@@ -178,7 +178,7 @@ pub struct SurvivingFiles {
     pub names_all: u32,
 }
 
-/// The writes that a crash keeps, if `SurvivingFiles` cannot hold them.
+/// The writes that a crash keeps, if they are chosen one by one.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct ExploredImage {
@@ -187,7 +187,7 @@ pub struct ExploredImage {
     pub(crate) branch_count: usize,
 }
 
-/// The parts of a transition that `NodeTransition` has no field for.
+/// The parts of a transition that most models never set.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransitionDetails {

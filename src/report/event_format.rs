@@ -263,7 +263,7 @@ impl<'a> EventFormatter<'a> {
             TraceKind::Step => format!("step {}", step_title(&self.run.catalog, entry.label)),
             TraceKind::Timer => format!("timer {text}"),
             TraceKind::Crash => {
-                let details = self.run.details();
+                let details = &self.run.details;
                 let crash = match describe_lost_records(details.lost_in(entry.event)) {
                     Some(lost) => format!("crashes, losing {lost}"),
                     None if text.is_empty() => "crashes".to_owned(),
@@ -334,7 +334,7 @@ pub struct OperationFormatter<'a> {
 impl<'a> OperationFormatter<'a> {
     /// Creates a formatter for the operations of `run`.
     pub fn of(run: &'a Run) -> Self {
-        let answered_unknown = &run.details().answered_unknown;
+        let answered_unknown = &run.details.answered_unknown;
         Self { decoder: CustomHistory::of(run), catalog: &run.catalog, answered_unknown }
     }
 

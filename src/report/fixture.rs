@@ -369,8 +369,9 @@ impl TestScenario {
             signals: collector.0,
             rules: reports.collect(),
             waiting: simulation.waiting(),
+            record: simulation.record().clone(),
+            details: Arc::new(simulation.trace().details().clone()),
         };
-        run.counters.record_mut().details = Some(Arc::new(simulation.trace().details().clone()));
         run.judgements = sample_check_results(&run);
         run
     }

@@ -53,7 +53,7 @@ fn lines(run: &Run) -> Vec<Line> {
         let text = formatter.describe_kind(entry);
         lines.push(Line { at: entry.at, after: entry.event, source, kind, text });
     }
-    for note in &run.details().host_notes {
+    for note in &run.details.host_notes {
         let (kind, text) = match &note.activity {
             HostActivity::Printed(text) => ("output", sanitize(text)),
             HostActivity::Asked(line) => ("request", sanitize(line)),

@@ -168,7 +168,7 @@ impl SummaryWriter {
             self.line(&self.paint(STRONG, &clip(&title, WIDTH)));
             self.line(&details);
         }
-        if let Some(name) = run.details().broken_assumption {
+        if let Some(name) = run.details.broken_assumption {
             let text = format!("the run stopped early: it broke the assumption {name}");
             self.line(&self.paint(WARNING, &text));
         } else if run.end.outcome == StopReason::LimitReached {
@@ -289,7 +289,7 @@ impl SummaryWriter {
     fn requests(&mut self, run: &Run) {
         let counts = run.counters.operations;
         let ended = counts.ok + counts.not_done + counts.unknown;
-        let answered_unknown = run.details().answered_unknown.len() as u64;
+        let answered_unknown = run.details.answered_unknown.len() as u64;
         let outcomes = [
             (counts.ok, "succeeded"),
             (counts.not_done, "failed"),

@@ -153,7 +153,7 @@ pub(crate) fn can_explain(run: &Run) -> bool {
     if run.catalog.runs_program || run.catalog.is_system() {
         return has_disturbed_files(run);
     }
-    run.details().has_wrecked_node || run.details().changes.is_some()
+    run.details.has_wrecked_node || run.details.changes.is_some()
 }
 
 /// Returns the handlers of the slice of a system's violation, and the roles of its nodes.
@@ -223,7 +223,7 @@ impl<'a> Draft<'a> {
         wanted: Faults<'_>,
     ) -> (Vec<Candidate>, Option<EventId>) {
         let run = wording.run;
-        let is_scripted = run.details().is_scripted;
+        let is_scripted = run.details.is_scripted;
         let mut offered = std::mem::take(&mut self.candidates);
         match wanted {
             Faults::Except(unneeded) => offered.extend(needed::faults(wording, unneeded)),

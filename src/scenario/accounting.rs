@@ -374,7 +374,7 @@ impl Account {
 
     /// Runs these seeds under broad chaos, and adds a warning if most complete little of their work.
     pub(crate) fn add_starvation(&mut self, plan: &Plan, seeds: &[Seed]) {
-        let Some(chaos) = plan.setup.options().chaos.as_ref().filter(|it| !it.is_aimed()) else {
+        let Some(chaos) = plan.setup.chaos.as_ref().filter(|it| !it.is_aimed()) else {
             return;
         };
         let all = chaos.fault_free_successes();

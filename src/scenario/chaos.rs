@@ -239,7 +239,7 @@ pub(super) fn install(
         plan.warnings.extend(aim::unreached_durations(aim, &setup, settings, outage_min));
     }
     let chaos = Chaos::install(&mut setup.rules, &kinds, measured.profile, aim);
-    setup.options_mut().chaos = Some(Arc::new(chaos));
+    setup.chaos = Some(Arc::new(chaos));
     plan.setup = Arc::new(setup);
 }
 
@@ -279,7 +279,7 @@ fn install_for_hosts(plan: &mut Plan, settings: &ChaosSettings) {
         endpoints: nodes + usize::from(setup.workload.clients()),
     };
     let chaos = Chaos::for_hosts(&mut setup.rules, &kinds, profile);
-    setup.options_mut().chaos = Some(Arc::new(chaos));
+    setup.chaos = Some(Arc::new(chaos));
     plan.setup = Arc::new(setup);
 }
 
@@ -321,7 +321,7 @@ fn is_drawn_by_default(
     };
     let has_no_exception = |fault: &str| guaranteed(&[fault]) == guaranteed(&[]);
     let is_tolerated = |fault: &str| {
-        let is_voided = |property| is_voided_in_version(setup.options().version, fault, property);
+        let is_voided = |property| is_voided_in_version(setup.version, fault, property);
         guaranteed(&[fault]) == checked().count().max(1) && !checked().any(is_voided)
     };
     let uses_disk = !is_built_in || has_disk(protocol);

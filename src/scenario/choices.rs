@@ -30,9 +30,8 @@ impl Plan {
         seed: Seed,
         recorded: &dyn Simulation,
     ) -> Vec<&'static str> {
-        let counters = recorded.counters();
         let has_chosen =
-            counters.record().work.iter().any(|note| matches!(note.work, Work::Chose { .. }));
+            recorded.record().work.iter().any(|note| matches!(note.work, Work::Chose { .. }));
         if !has_chosen || self.catalog.uses_processes() {
             return Vec::new();
         }
@@ -46,7 +45,7 @@ impl Plan {
             }
         }
         let mut runner = self.runner_of(Arc::new(usual));
-        runner.set_event_limit(EVENTS_GROWTH_MAX * counters.events);
+        runner.set_event_limit(EVENTS_GROWTH_MAX * recorded.counters().events);
         let (_, results) = runner.judge(seed);
         let violated = results.iter().filter(|it| matches!(it.verdict, Verdict::Violated(_)));
         violated.map(|result| result.property).collect()

@@ -137,7 +137,7 @@ impl Guard {
         if self.is_minimal_run && self.settings.fair || self.is_near() {
             setup.script.mode = ScriptMode::FAIR;
         }
-        setup.options_mut().guard = Attachment::new(self);
+        setup.guard = Attachment::new(self);
     }
 
     pub(crate) fn property(&self) -> &str {
@@ -193,7 +193,7 @@ fn unchecked_properties(
 
 impl Plan {
     pub(crate) fn guard(&self) -> Option<&Guard> {
-        self.setup.options().guard.get()
+        self.setup.guard.get()
     }
 
     /// Returns whether a property is a `sometimes` invariant or rule, which nothing can violate.

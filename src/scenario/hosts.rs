@@ -39,7 +39,7 @@ pub(super) fn add_check(checks: &mut Vec<ConfiguredCheck>, protocol: Span) {
 pub(super) fn add_final_check(setup: &mut RunSetup, length_max: Duration) {
     setup.heal_at.get_or_insert(setup.end);
     setup.until = setup.until.min(setup.end);
-    setup.options_mut().final_check_at = Some(setup.end);
+    setup.final_check_at = Some(setup.end);
     setup.end = setup.end.checked_add(length_max).unwrap_or(Time::MAX);
 }
 

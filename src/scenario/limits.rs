@@ -20,7 +20,7 @@ impl Plan {
     /// Like [`Self::expectation`], but a run that stopped early does not meet it.
     pub(crate) fn expectation_of(&self, run: &Run) -> ExpectationResult {
         let is_stopped = run.end.outcome == StopReason::LimitReached;
-        if is_stopped && let Some(name) = run.details().broken_assumption {
+        if is_stopped && let Some(name) = run.details.broken_assumption {
             return ExpectationResult::Undecided(format!("the run broke the assumption {name}"));
         }
         match self.expectation(&run.judgements) {

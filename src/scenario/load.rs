@@ -309,7 +309,6 @@ impl Loader<'_> {
             client_offset_max: scenario.clocks.client_offset_max,
             service: resolved.service,
             until: workload.until().map_or(end, |until| Time::ZERO + until),
-            workload,
             targets: resolved.targets,
             script: resolved.script,
             patience: scenario.patience,
@@ -317,16 +316,16 @@ impl Loader<'_> {
             rules: resolved.rules,
             budget: budget(scenario.budget, protocol.tolerance()),
             swarm: scenario.swarm,
-            weather: LatencyModel::Measured,
             messages_expected: 0,
             ablated: resolved.ablated,
             ties: scenario.ties,
             heal_at,
             end,
+            version: self.version(),
+            crash_model,
+            last_at_steps: resolved.last_at_steps,
+            ..RunSetup::fault_free(workload)
         };
-        setup.options_mut().version = self.version();
-        setup.options_mut().crash_model = crash_model;
-        setup.options_mut().last_at_steps = resolved.last_at_steps;
         if let Some(length_max) = catalog.final_check_time {
             hosts::add_final_check(&mut setup, length_max);
         }
@@ -339,7 +338,7 @@ impl Loader<'_> {
         setup.weather = latency_model;
         if let Some(schedule) = catalog.blueprint().and_then(|system| system.race.schedule.clone())
         {
-            setup.options_mut().schedule = Attachment::new(schedule);
+            setup.schedule = Attachment::new(schedule);
         }
         Some(Plan {
             name: name.to_owned(),

@@ -149,7 +149,7 @@ impl Plan {
     /// Returns a simulation that repeats a run, without recording it. A traced program is replayed.
     pub(crate) fn start_rerun(&self, run: &Run) -> Box<dyn Simulation> {
         if let Some(program) = TracedProgram::of(&self.catalog) {
-            program.adopt(run.seed, &self.setup, run.record());
+            program.adopt(run.seed, &self.setup, &run.record);
         }
         let mut simulation = self.configured.simulation(self.setup.clone());
         simulation.reset(run.seed, Recording::HashOnly);
@@ -494,8 +494,6 @@ impl Runner<'_> {
         let setup = plan.setup.of_seed(seed);
         details.scripted_latencies = setup.script.latencies().collect();
         details.scripted_timers = setup.script.timers().collect();
-        let mut counters = self.simulation.counters().clone();
-        counters.record_mut().details = Some(Arc::new(details));
         Run {
             title: plan.title.clone(),
             name: plan.name.clone(),
@@ -509,13 +507,15 @@ impl Runner<'_> {
             end,
             hash: self.simulation.trace().hash(),
             judgements: results,
-            counters,
+            counters: self.simulation.counters().clone(),
             history: self.simulation.history().to_vec(),
             entries: self.simulation.take_entries(),
             decisions: self.simulation.decisions().to_vec(),
             signals,
             rules: self.rules(),
             waiting,
+            record: self.simulation.record().clone(),
+            details: Arc::new(details),
         }
     }
 
@@ -643,7 +643,7 @@ impl Runner<'_> {
 
     /// Adds what the protocol and the rules have counted in the latest run.
     pub(crate) fn add_counts_to(&self, tally: &mut Tally) {
-        tally.add(&self.simulation.counters().record().tally);
+        tally.add(&self.simulation.record().tally);
         accounting::risks::add_shared_keys(&self.checks.checkers, tally);
         if self.setup.ablated != 0 {
             tally.reached_steps |= accounting::reached_steps(&self.simulation.counters().steps);

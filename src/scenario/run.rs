@@ -71,6 +71,9 @@ pub struct Run {
     pub rules: Vec<RuleReport>,
     /// The nodes that were still waiting at the end, each with its reason.
     pub waiting: Vec<(NodeId, String)>,
+    pub(crate) record: RunRecord,
+    /// The typed content of the trace and of the violations; empty unless the run was recorded.
+    pub(crate) details: Arc<RunDetails>,
 }
 
 /// The property under which a panic is reported.
@@ -89,31 +92,20 @@ impl Run {
     /// Returns the requests whose invocation or end a witness cites, in order.
     pub(crate) fn cited_requests(&self, witness: &crate::checkers::Witness) -> Vec<&HistoryEntry> {
         let events = witness.citations.iter().map(|citation| citation.event);
-        let cited: Vec<_> = events.filter_map(|event| self.details().operation(event)).collect();
+        let cited: Vec<_> = events.filter_map(|event| self.details.operation(event)).collect();
         self.history.iter().filter(|call| cited.contains(&call.op)).collect()
-    }
-
-    /// Returns what the run recorded for splitbrain's own reports.
-    pub(crate) fn record(&self) -> &RunRecord {
-        self.counters.record()
-    }
-
-    /// Returns the typed record of the run, which is empty unless the run was recorded.
-    pub(crate) fn details(&self) -> &RunDetails {
-        static EMPTY: LazyLock<RunDetails> = LazyLock::new(RunDetails::default);
-        self.record().details.as_deref().unwrap_or(&EMPTY)
     }
 
     /// Returns the typed content of a property's violation, which is empty if the run has no signals.
     pub(crate) fn finding(&self, property: &str) -> &Finding {
         static EMPTY: LazyLock<Finding> = LazyLock::new(Finding::default);
-        let found = self.details().findings.iter().find(|(own, _)| *own == property);
+        let found = self.details.findings.iter().find(|(own, _)| *own == property);
         found.map_or(&EMPTY, |(_, finding)| finding)
     }
 
     /// Returns the results of the checks, beginning with the violation that reports lead with.
     pub(crate) fn results_by_prominence(&self) -> impl Iterator<Item = &CheckResult> {
-        let leading = self.details().leading;
+        let leading = self.details.leading;
         let having = move |leads: bool| {
             self.judgements.iter().filter(move |result| (Some(result.property) == leading) == leads)
         };
@@ -137,17 +129,17 @@ impl Run {
 
     /// Returns the operation of a client's event, or the first one that a payload names.
     pub(crate) fn operation(&self, entry: &TraceEntry) -> Option<OpId> {
-        self.details().operation(entry.event)
+        self.details.operation(entry.event)
     }
 
     /// Returns the fault rule behind a crash, pause, partition or other fault entry.
     pub(crate) fn fault_rule(&self, entry: &TraceEntry) -> Option<&RuleReport> {
-        self.rules.get(usize::from(self.details().fault_rule(entry.event)?))
+        self.rules.get(usize::from(self.details.fault_rule(entry.event)?))
     }
 
     /// Returns the fault behind an entry, with its nodes and duration.
     pub(crate) fn injection(&self, entry: &TraceEntry) -> Option<&Injection> {
-        self.details().injection(entry)
+        self.details.injection(entry)
     }
 
     /// Returns the named events, as rules see them.

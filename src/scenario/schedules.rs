@@ -204,7 +204,7 @@ impl RunSetup {
         if schedule.shifted {
             setup.link.distance += SHIFTED_LATENCY;
         }
-        setup.options_mut().schedule = Attachment::new(Arc::new(schedule));
+        setup.schedule = Attachment::new(Arc::new(schedule));
         Arc::new(setup)
     }
 }

@@ -193,7 +193,7 @@ fn slice(run: &Run, source: &ReplaySource, violation: &Violation) -> Result<Slic
     let Some(result @ CheckResult { verdict: Verdict::Violated(witness), .. }) = result else {
         return Err(Unsliced::NoReplay);
     };
-    if property == PANIC && (is_hang(&witness.sentence) || !run.details().has_wrecked_node) {
+    if property == PANIC && (is_hang(&witness.sentence) || !run.details.has_wrecked_node) {
         return Err(Unsliced::NoReplay);
     }
 

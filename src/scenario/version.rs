@@ -67,7 +67,6 @@ fn has_saved_script(text: &str, root: &SyntaxNode) -> bool {
 impl Plan {
     /// Returns the version of the models that the scenario runs with.
     pub(crate) fn version(&self) -> ModelVersion {
-        // A program can replace the text of a plan.
-        ModelVersion::of(&self.text).unwrap_or(ModelVersion::CURRENT)
+        self.setup.version
     }
 }

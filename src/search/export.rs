@@ -184,13 +184,13 @@ impl<'a> Exporter<'a> {
     fn new(registry: &'a Registry, plan: &Plan, model: &WorldModel) -> Self {
         // The scenario's own faults could make this run panic.
         let mut calm = RunSetup { rules: Vec::new(), ..RunSetup::clone(&plan.setup) };
-        calm.options_mut().chaos = None;
+        calm.chaos = None;
         let run = plan.runner_of(Arc::new(calm)).run(Seed(1), Recording::Full);
         let mut draft = freeze(plan, &run);
         draft.words = model.written();
         draft.set_version(plan.version());
         draft.name_orders(plan.catalog.requests);
-        draft.set_crash_model(&plan.setup.options().crash_model);
+        draft.set_crash_model(&plan.setup.crash_model);
         draft.script = ScriptText { otherwise: ScriptFallback::Calm, ..ScriptText::default() };
         (draft.latency, draft.client_latency) = (NEVER, NEVER);
         (draft.force, draft.patience) = (NEVER, NEVER);

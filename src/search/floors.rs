@@ -104,7 +104,7 @@ impl CoverageFloor {
         if plan.setup.script.otherwise == ScriptFallback::Drawn {
             floors.extend(Self::of_reachability_rules(plan));
         }
-        if plan.setup.options().chaos.is_none() {
+        if plan.setup.chaos.is_none() {
             let rules = WrittenRule::all(&plan.setup.rules).map(|rule| rule.first());
             let rules = rules.filter(|rule| rule.when.is_random());
             floors.extend(rules.map(|rule| super::exemptions::random_fault_floor(&rule.id)));

@@ -46,12 +46,12 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
     let setup = &plan.setup;
     let defaults = DefaultLatencies::of(setup);
     let mut rules = setup.of_seed(run.seed).rules.clone();
-    if let Some(chaos) = &setup.options().chaos {
+    if let Some(chaos) = &setup.chaos {
         chaos.draw_rules(&mut rules, &Draws::new(run.seed));
     }
     let freezer = ScriptedScenarioBuilder { rules, run, defaults, catalog: &run.catalog };
     let (faults, kept) = freezer.faults();
-    let end = setup.options().final_check_at.unwrap_or(setup.end);
+    let end = setup.final_check_at.unwrap_or(setup.end);
     let mut draft = Draft {
         story: Vec::new(),
         title: plan.title.clone(),
@@ -79,9 +79,9 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
     };
     draft.set_version(plan.version());
     draft.name_orders(plan.catalog.requests);
-    draft.set_crash_model(&setup.options().crash_model);
+    draft.set_crash_model(&setup.crash_model);
     draft.keep_writes(&kept);
-    if setup.options().crash_model.states_failed_sync {
+    if setup.crash_model.states_failed_sync {
         draft.state_failed_sync();
     }
     draft
@@ -253,6 +253,7 @@ impl ScriptedScenarioBuilder<'_> {
                 RandomDecision::Message(..)
                 | RandomDecision::Choice(..)
                 | RandomDecision::Clock(..)
+                | RandomDecision::TriggeringSend(_)
                 | RandomDecision::Strike(_)
                 | RandomDecision::Kept { .. } => {}
             }
@@ -304,7 +305,7 @@ impl ScriptedScenarioBuilder<'_> {
 
     /// Returns the writes that have survived the crash of an injection.
     fn image_of(&self, injection: &Injection) -> &[KeptWrite] {
-        let mut crashes = self.run.details().file_crashes.iter();
+        let mut crashes = self.run.details.file_crashes.iter();
         let crash = crashes.find(|crash| crash.injection == (injection.rule, injection.strike));
         crash.map_or(&[], |crash| &crash.image)
     }

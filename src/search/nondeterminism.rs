@@ -157,7 +157,7 @@ struct Executed<'a> {
 /// Returns the first requests to a server that differ, or that get different answers.
 fn differing_requests<'a>(one: &'a Run, other: &'a Run) -> Option<[Executed<'a>; 2]> {
     let [ones, others] = [one, other].map(|run| {
-        run.record().work.iter().filter_map(|note| match note.work {
+        run.record.work.iter().filter_map(|note| match note.work {
             Work::Executed { ref sql, ref whole, digests: [request, answer] } => {
                 Some(Executed { sql, whole, request, answer })
             }

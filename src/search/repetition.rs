@@ -34,7 +34,7 @@ pub(crate) fn warn_unless_run_repeats(plan: &Plan, seed: Seed, catch: &PanicCatc
              not reproduce it; the failure stands, and this output shows it"
         ));
     }
-    match find_difference(first.run.record(), second.run.record()) {
+    match find_difference(&first.run.record, &second.run.record) {
         None => {}
         Some(Difference::Calls(text)) => program.warn(format!(
             "the program differs between two runs of {address}: {}; look for a file outside its folder \

@@ -441,7 +441,7 @@ impl ScenarioRunner<'_> {
 
     fn account(&self, run: &Run) -> Account {
         let mut account = Account::of(&self.file.plan);
-        account.add_situations(&self.file.plan, &Situations::of(&run.record().tally));
+        account.add_situations(&self.file.plan, &Situations::of(&run.record.tally));
         let exemptions = self.file.plan.exemptions_of_run(&run.rules, &run.judgements);
         let unnamed = exemptions.iter().filter(|exemption| !exemption.is_named);
         account.not_applicable = unnamed.map(NotApplicable::from).collect();

@@ -181,7 +181,7 @@ pub(crate) fn select_failure(
     match choose_fingerprint(&resolved.file.plan, &observed, keep.as_deref()) {
         Ok(fingerprint) => Ok(SelectedFailure { resolved, fingerprint, observed }),
         Err(SelectionError::NothingFails) if limit.is_some() => {
-            environment.eprint(match observed.run.details().broken_assumption {
+            environment.eprint(match observed.run.details.broken_assumption {
                 Some(_) => "error: it has no failure by then\n",
                 None => "error: it has no failure by then, but one may come later\n",
             });

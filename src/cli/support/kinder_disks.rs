@@ -40,7 +40,7 @@ fn violations_under(
     seed: Seed,
 ) -> Option<Vec<String>> {
     let mut setup = Arc::clone(&plan.setup);
-    let model = &mut Arc::make_mut(&mut setup).options_mut().crash_model;
+    let model = &mut Arc::make_mut(&mut setup).crash_model;
     model.rules = rules;
     model.kept_lines = kept_lines;
     match catch_panic(|| plan.runner_of(setup).judged(seed)) {
@@ -57,7 +57,7 @@ fn violations_under(
 
 /// Returns the note for a failing seed, as a line, if its scenario has the file system `Posix`.
 pub(crate) fn result_under_ext4(plan: &Plan, seed: Seed) -> Option<String> {
-    let model = &plan.setup.options().crash_model;
+    let model = &plan.setup.crash_model;
     if model.rules.file_system != FileSystem::Posix {
         return None;
     }
@@ -78,7 +78,7 @@ pub(crate) fn result_under_ext4(plan: &Plan, seed: Seed) -> Option<String> {
 
 /// Returns a line for each hazard without which a seed does not violate a property, by default its first.
 pub(crate) fn needed_hazards(plan: &Plan, seed: Seed, property: Option<&str>) -> String {
-    let rules = plan.setup.options().crash_model.rules;
+    let rules = plan.setup.crash_model.rules;
     let mut notes = String::new();
     if !rules.is_real() {
         return notes;
@@ -89,7 +89,7 @@ pub(crate) fn needed_hazards(plan: &Plan, seed: Seed, property: Option<&str>) ->
         return notes;
     };
 
-    let crashes = &run.details().file_crashes;
+    let crashes = &run.details.file_crashes;
     let met: Hazards = crashes.iter().flat_map(|crash| crash.hazards.iter()).collect();
     for hazard in met.iter() {
         let without = rules.without.with(hazard);

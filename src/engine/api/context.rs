@@ -566,14 +566,13 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     /// Returns the protocol's own counters, unless the node has crashed within the handler.
     #[inline]
     pub(crate) fn tally(&mut self) -> Option<&mut Tally> {
-        (self.mode != EffectMode::Crashed)
-            .then(|| &mut self.core.observer.counters_mut().record_mut().tally)
+        (self.mode != EffectMode::Crashed).then_some(&mut self.core.observer.record.tally)
     }
 
     /// Returns whether another node that is up has reported unfinished work in [`Tally::busy`].
     pub(crate) fn is_other_node_busy(&mut self) -> bool {
         let me = self.me;
-        let busy = self.core.observer.counters().record().tally.busy;
+        let busy = self.core.observer.record.tally.busy;
         busy.iter().any(|node| node != me && !self.core.runtime(node).is_down())
     }
 

@@ -106,7 +106,7 @@ pub(crate) struct Heartbeat {
 
 /// A value that a protocol passes to the layers above the engine, which does not read it.
 #[derive(Clone, Default)]
-pub(crate) struct Attachment(Option<Arc<dyn Any + Send + Sync + RefUnwindSafe>>);
+pub struct Attachment(Option<Arc<dyn Any + Send + Sync + RefUnwindSafe>>);
 
 impl Attachment {
     pub(crate) fn new(value: impl Any + Send + Sync + RefUnwindSafe) -> Self {

@@ -23,7 +23,7 @@ use crate::{
         prelude::*,
         sim::{
             clock::{Clock, ClockSkew},
-            options::ClosedLoop,
+            setup::ClosedLoop,
         },
     },
 };
@@ -35,7 +35,7 @@ impl Core {
         let listed = workload.listed();
         if !listed.is_empty() {
             for (index, &(at, client)) in listed.iter().enumerate() {
-                let at = self.setup.options().request_times.get(index).map_or(at, |moved| *moved);
+                let at = self.setup.request_times.get(index).map_or(at, |moved| *moved);
                 self.schedule_client(client, Time::ZERO + at);
             }
             return;
@@ -49,9 +49,9 @@ impl Core {
 
     fn schedule_client(&mut self, client: ClientId, mut at: Time) {
         let mut stop = self.setup.workload.client_until(client);
-        if self.setup.options().ignoring_until.contains(&client) {
+        if self.setup.ignoring_until.contains(&client) {
             stop = None;
-            if let Some(throttle) = self.setup.options().throttle
+            if let Some(throttle) = self.setup.throttle
                 && throttle.burst <= self.clients.invocations(client)
             {
                 at = at.max(self.now() + throttle.interval);
@@ -64,8 +64,7 @@ impl Core {
 
     fn sends_in_quiet_tail(&self, client: ClientId) -> bool {
         let tail_start = self.setup.heal_at.unwrap_or(self.now()).saturating_since(Time::ZERO);
-        self.setup.options().continues_clients
-            || self.setup.workload.sends_in_quiet_tail(client, tail_start)
+        self.setup.continues_clients || self.setup.workload.sends_in_quiet_tail(client, tail_start)
     }
 
     /// Invokes a client's next operation.
@@ -73,7 +72,7 @@ impl Core {
         if self.faults.is_healed() && !self.sends_in_quiet_tail(client) {
             return self.clients.stop(client, self.now());
         }
-        if let Some(closed_loop) = self.setup.options().closed_loop
+        if let Some(closed_loop) = self.setup.closed_loop
             && self.hold_back(client, closed_loop)
         {
             return;
@@ -116,7 +115,7 @@ impl Core {
     pub(crate) fn follow_up(&mut self, client: ClientId, nth: u32) {
         if self.faults.is_healed()
             && !self.sends_in_quiet_tail(client)
-            && !self.setup.options().ignoring_until.contains(&client)
+            && !self.setup.ignoring_until.contains(&client)
         {
             return self.clients.stop(client, self.now());
         }

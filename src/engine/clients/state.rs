@@ -43,7 +43,7 @@ pub(crate) struct ClientState {
     retries: Table<OpId, RetryState>,
     /// In the order in which they were recorded.
     stopped: Vec<StoppedClient>,
-    /// The client of each listed request that waits for a completion; see `RunOptions::closed_loop`.
+    /// The client of each listed request that waits for a completion; see `RunSetup::closed_loop`.
     pub(super) held_back: VecDeque<ClientId>,
 }
 

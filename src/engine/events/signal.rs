@@ -57,7 +57,7 @@ pub enum SignalKind {
 
 impl Signal {
     /// Returns whether this repeats the `Healed` at `healed_at`, which says that a node that is still
-    /// down may return with its data. `SignalKind` and exported logs are released, so it has no kind.
+    /// down may return with its data. Exported logs have no kind of signal for that.
     pub(crate) fn leaves_node_down(&self, healed_at: Option<Time>) -> bool {
         self.what == SignalKind::Healed && healed_at == Some(self.at)
     }

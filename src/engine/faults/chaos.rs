@@ -39,7 +39,7 @@ const INJECTIONS_MAX: u64 = 64;
 
 /// The faults that a scenario's seeds may draw, and their scale.
 #[derive(Clone, Debug)]
-pub(crate) struct Chaos {
+pub struct Chaos {
     /// The index of the first chaos rule among the scenario's rules.
     pub(crate) first_rule: usize,
     slots: Vec<&'static Slot>,
@@ -160,7 +160,7 @@ impl Chaos {
 impl Core {
     /// Draws the chaos rules of the current seed, if the scenario has any.
     pub(crate) fn draw_chaos_rules(&mut self) {
-        let Some(chaos) = self.setup.options().chaos.clone() else { return };
+        let Some(chaos) = self.setup.chaos.clone() else { return };
         // Only the first seed copies the setup.
         let rules = &mut Arc::make_mut(&mut self.setup).rules;
         let injections_max = chaos.draw_rules(rules, self.random.draws());

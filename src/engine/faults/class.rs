@@ -1,6 +1,6 @@
 //! The classes of faults, by which swarm testing enables them and reports describe them.
 //!
-//! Released types and files carry a class as its label, such as `slow_link`. Code compares the enum
+//! Files and results carry a class as its label, such as `slow_link`. Code compares the enum
 //! instead, so that the compiler finds a misspelt class and a match that lacks one.
 
 use super::{CrashMode, DiskFault, FaultAction};

@@ -13,7 +13,7 @@ use super::{
     SurvivingData,
     injection::{FaultTriggerPoint, MessageFaults},
     pending::PendingCrash,
-    script::{ChoiceKey, Injection, InjectionPoint, TRIGGERING_SEND},
+    script::{Injection, InjectionPoint, TriggeringSend},
 };
 use crate::{base::sampler::Distribution, engine::prelude::*};
 
@@ -50,8 +50,8 @@ impl Core {
     ) {
         if site.event == TriggerEvent::Send && !self.is_packet_fault(rule, faults) {
             let FaultTriggerPoint { node, label, topic, .. } = site;
-            let key = ChoiceKey { node, label: label.into(), topic, nth: 1 };
-            self.observer.log_decision(RandomDecision::Choice(key, TRIGGERING_SEND.to_owned(), 0));
+            let send = TriggeringSend { node, label, topic };
+            self.observer.log_decision(RandomDecision::TriggeringSend(send));
         }
     }
 

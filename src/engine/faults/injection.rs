@@ -225,7 +225,7 @@ impl Core {
         {
             return HandlerFlow::Continue;
         }
-        if !setup.options().last_at_steps.is_empty() {
+        if !setup.last_at_steps.is_empty() {
             let Some(aimed) = self.aim_at_last(definition) else { return HandlerFlow::Continue };
             return self.inject_as(rule, &aimed, actor, faults);
         }
@@ -249,7 +249,7 @@ impl Core {
         }
         let is_budgeted = definition.when.is_random()
             || self.faults.is_chaos(rule)
-            || self.setup.options().budgeted_rules.contains(&rule);
+            || self.setup.budgeted_rules.contains(&rule);
         if is_budgeted && self.exceeds_budget(rule, &definition.what, actor) {
             self.refuse(rule, &definition.id);
             return HandlerFlow::Continue;
@@ -292,7 +292,7 @@ impl Core {
             | FaultAction::Delay(_)
             | FaultAction::Duplicate(_) => return,
         };
-        self.observer.counters_mut().record_mut().tally.activity.begin_outage(rule, until, actor);
+        self.observer.record.tally.activity.begin_outage(rule, until, actor);
     }
 
     /// Arranges a crash after `effects_left` effects of the next handler, or at its end.
@@ -303,7 +303,7 @@ impl Core {
             unreachable!("only a crash can interrupt a handler")
         };
         self.faults.key_injection_by_ordinal(rule);
-        let is_budgeted = setup.options().budgeted_rules.contains(&rule);
+        let is_budgeted = setup.budgeted_rules.contains(&rule);
         if is_budgeted && self.exceeds_budget(rule, &definition.what, Some(node)) {
             return self.refuse(rule, &definition.id);
         }
@@ -546,7 +546,7 @@ impl Core {
                 keeps: survived,
             });
         }
-        self.observer.counters_mut().record_mut().tally.activity.add_crash(node);
+        self.observer.record.tally.activity.add_crash(node);
         let counts = &mut self.observer.counters_mut().nodes;
         counts.crashes += 1;
         counts.during_force += u64::from(forcing);

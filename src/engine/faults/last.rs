@@ -10,7 +10,7 @@ use crate::engine::prelude::*;
 
 /// A part of a fault rule that is known only when it fires.
 #[derive(Clone, Debug)]
-pub(crate) struct LastAtStep {
+pub struct LastAtStep {
     /// The id of the rule.
     pub(crate) rule: String,
     pub(crate) step: u16,
@@ -22,7 +22,7 @@ impl Core {
     /// Returns a rule with its nodes filled in, unless one of them does not exist yet.
     pub(super) fn aim_at_last(&mut self, definition: &FaultRule) -> Option<FaultRule> {
         let mut aimed = definition.clone();
-        let parts = self.setup.options().last_at_steps.clone();
+        let parts = self.setup.last_at_steps.clone();
         for part in parts.iter().filter(|part| part.rule == definition.id) {
             let node = *self.host_state().last_at_step.get(&part.step)?;
             match (part.side, &mut aimed.what) {

@@ -263,7 +263,7 @@ impl Core {
             return healed;
         }
         // Chaos has no permanent faults, so none of its outages may outlast the repair.
-        if script.otherwise == ScriptFallback::Calm || self.setup.options().chaos.is_some() {
+        if script.otherwise == ScriptFallback::Calm || self.setup.chaos.is_some() {
             return (0..self.runtimes.len() as u16).map(NodeId).collect();
         }
         let mut available = Vec::new();

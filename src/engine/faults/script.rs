@@ -18,7 +18,7 @@ use crate::{
         draws::name_hash,
         quantity::{Offset, PartsPerMillion},
     },
-    engine::{prelude::*, sim::options::RunOptions},
+    engine::prelude::*,
 };
 
 /// A replay script: explicit decisions that override random values. Empty by default.
@@ -32,8 +32,6 @@ pub struct Script {
     clocks: Vec<(Endpoint, (Offset, PartsPerMillion))>,
     healed_nodes: Option<NodeSet>,
     pub(crate) mode: ScriptMode,
-    /// They travel with the script because the released `RunSetup` cannot gain a field.
-    pub(in crate::engine) options: RunOptions,
 }
 
 /// Options that change how a replay script is interpreted, while a failing run is minimized and in
@@ -171,12 +169,6 @@ impl Script {
     /// Creates an empty script.
     pub fn new(fallback: ScriptFallback) -> Self {
         Self { otherwise: fallback, ..Self::default() }
-    }
-
-    /// Returns an empty script for the same kind of disk.
-    pub(crate) fn without_decisions(&self) -> Self {
-        let crash_model = self.options.crash_model.without_script();
-        Self { options: RunOptions { crash_model, ..RunOptions::default() }, ..Self::default() }
     }
 
     /// Sets a message's delivery outcome, replacing any earlier entry.
@@ -320,6 +312,8 @@ pub enum RandomDecision {
     Choice(ChoiceKey, String, u64),
     /// The initial clock offset and drift of a node or client.
     Clock(Endpoint, Offset, PartsPerMillion),
+    /// The send at which the next injection happens.
+    TriggeringSend(TriggeringSend),
     /// A fault injection.
     #[doc(alias = "injection")]
     Strike(Injection),
@@ -336,10 +330,14 @@ pub enum RandomDecision {
     Core(NodeSet),
 }
 
-/// The name of a [`RandomDecision::Choice`] that identifies the send at which the next injection
-/// happens. Its key's `label` is the index of the message type, and its value is 0, so no script
-/// lists it. The released enum cannot gain a variant for this.
-pub(crate) const TRIGGERING_SEND: &str = "send that triggers a fault";
+/// A send that has triggered a fault.
+#[derive(Clone, Copy, Debug)]
+pub struct TriggeringSend {
+    pub(crate) node: NodeId,
+    /// The index of the message type.
+    pub(crate) label: u16,
+    pub(crate) topic: Topic,
+}
 
 /// One firing of a fault rule, with its random parameters resolved.
 #[derive(Clone, Debug)]

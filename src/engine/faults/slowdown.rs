@@ -13,7 +13,7 @@ use crate::{base::model_version::Correction, engine::prelude::*};
 impl Core {
     /// Notes that a slowdown prolongs a service time that starts now and would be `configured`.
     pub(crate) fn mark_handler_slowed(&mut self, node: NodeId, configured: Duration) {
-        if self.setup.options().version.has(Correction::QuietTailEndsSlowHandler) {
+        if self.setup.version.has(Correction::QuietTailEndsSlowHandler) {
             let end = self.now() + configured;
             self.runtime(node).unslowed_end = Some(end);
         }

@@ -140,7 +140,7 @@ impl LatencyState {
         self.late_probability = Probability::NEVER;
         let key = draws.key(Purpose::Swarm, [name_hash("weather"), 0, 0, 0]);
         let keeps_latencies =
-            || setup.options().chaos.as_ref().is_some_and(|chaos| chaos.keeps_latencies(draws));
+            || setup.chaos.as_ref().is_some_and(|chaos| chaos.keeps_latencies(draws));
         self.model = match setup.weather {
             LatencyModel::Mixed if keeps_latencies() => LatencyModel::Measured,
             LatencyModel::Mixed => match below(key.word(0, 0), 10) {

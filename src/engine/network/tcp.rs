@@ -89,7 +89,7 @@ impl Core {
         faults.is_segment
             && matches!(action, FaultAction::Lose | FaultAction::Duplicate(_))
             && !self.faults.is_chaos(rule)
-            && self.setup.options().version.has(Correction::FaultRulesAboveTcp)
+            && self.setup.version.has(Correction::FaultRulesAboveTcp)
     }
 
     /// Returns `None` for a message that does not travel over TCP.

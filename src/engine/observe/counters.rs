@@ -8,8 +8,6 @@
 //! engine does the counting, so that a protocol's claimed costs can be compared with its actual
 //! traffic.
 
-use super::record::RunRecord;
-
 /// Delivery statistics for one message type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MessageCounts {
@@ -133,8 +131,6 @@ pub struct Counters {
     pub operations: OperationCounts,
     /// Events handled.
     pub events: u64,
-    /// It travels with the counters because the released `Run` cannot gain a field.
-    record: RunRecord,
 }
 
 impl Counters {
@@ -158,18 +154,6 @@ impl Counters {
         self.nodes = NodeCounts::default();
         self.operations = OperationCounts::default();
         self.events = 0;
-        self.record.clear();
-    }
-
-    /// Returns what the run recorded for splitbrain's own reports.
-    #[inline]
-    pub(crate) fn record(&self) -> &RunRecord {
-        &self.record
-    }
-
-    #[inline]
-    pub(crate) fn record_mut(&mut self) -> &mut RunRecord {
-        &mut self.record
     }
 
     #[inline]

@@ -11,6 +11,7 @@
 
 use super::{
     counters::Counters,
+    record::RunRecord,
     trace::{Recording, Trace},
 };
 use crate::{
@@ -36,6 +37,7 @@ use std::fmt::Debug;
 pub(crate) struct Observer {
     trace: Trace,
     counters: Counters,
+    pub(crate) record: RunRecord,
     /// The checker events not yet passed to the checkers.
     signals: Vec<Signal>,
     /// The random decisions of a recorded run.
@@ -55,6 +57,7 @@ impl Observer {
         Self {
             trace: Trace::default(),
             counters: Counters::new(catalog.roles.len(), messages, records, catalog.steps.len()),
+            record: RunRecord::default(),
             signals: Vec::new(),
             decisions: Vec::new(),
             fact_buffer: Facts::default(),
@@ -71,9 +74,10 @@ impl Observer {
         self.progress_at = Time::ZERO;
     }
 
-    /// Clears the counters and buffered checker events before a model-checker transition.
+    /// Clears the counters, the record and buffered checker events before a model-checker transition.
     pub(crate) fn clear_counters_and_signals(&mut self) {
         self.counters.reset();
+        self.record.clear();
         self.signals.clear();
     }
 

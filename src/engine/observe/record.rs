@@ -1,17 +1,13 @@
-//! What a run records for splitbrain's own reports, and its released result, `Run`, has no field for.
+//! What a run records for splitbrain's own reports, besides its trace and its counters.
 //!
-//! A new output of a run is a field here. The engine writes it through `Counters::record_mut`, and
-//! reports read it through `Run::record`. None of it enters the trace hash.
+//! None of it enters the trace hash.
 
-use super::{tally::Tally, trace::details::RunDetails, work::WorkNote};
+use super::{tally::Tally, work::WorkNote};
 use crate::{base::time::Duration, engine::api::declarations::Attachment};
-use std::sync::Arc;
 
-/// The private part of a run's result.
+/// The notes that the engine and the protocol make during a run.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RunRecord {
-    /// The typed content of the trace and of the violations. It is set when the run has finished.
-    pub(crate) details: Option<Arc<RunDetails>>,
+pub struct RunRecord {
     /// Empty unless the run is recorded in full.
     pub(crate) work: Vec<WorkNote>,
     /// The lifetimes of a program's leases.

@@ -479,14 +479,14 @@ impl Core {
     #[cold]
     pub(crate) fn note(&mut self, node: NodeId, work: Work) {
         let note = WorkNote { at: self.scheduler.now(), event: self.cause, node, work };
-        self.observer.counters_mut().record_mut().work.push(note);
+        self.observer.record.work.push(note);
     }
 
     /// Withdraws the note of a replay if the node crashes before it has read its files. A handler runs
     /// ahead of its reads, so it has taken the note already.
     pub(crate) fn withdraw_unfinished_replay(&mut self, node: NodeId) {
         let runtime = &mut self.runtimes[usize::from(node.0)];
-        let notes = &mut self.observer.counters_mut().record_mut().work;
+        let notes = &mut self.observer.record.work;
         let is_reading = runtime.parked.iter().any(|it| matches!(it.waits_for, AsyncJob::Read(_)))
             || runtime.deferred.iter().any(|effect| matches!(effect, Effect::ReadFile(..)));
         let is_replay =

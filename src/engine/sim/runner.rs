@@ -45,6 +45,7 @@ use crate::{
             changes::{ChangeRecorder, Changes},
             counters::Counters,
             inspect::{InFlightMessage, NodeGauges, NodeView},
+            record::RunRecord,
             trace::{Recording, Trace, TraceEntry},
         },
         prelude::*,
@@ -218,6 +219,8 @@ pub trait Simulation {
     }
     /// Returns the run's counters.
     fn counters(&self) -> &Counters;
+    /// Returns what the run has recorded for reports.
+    fn record(&self) -> &RunRecord;
     /// Counts the messages in flight for a sender role and a message type.
     fn in_flight(&self, role: usize, label: usize) -> u64;
     /// Returns the history of client operations.
@@ -503,6 +506,10 @@ impl<P: Protocol> Simulation for World<P> {
     fn take_entries(&mut self) -> Vec<TraceEntry> {
         self.core.observer.trace_mut().take_entries()
     }
+    fn record(&self) -> &RunRecord {
+        &self.core.observer.record
+    }
+
     fn counters(&self) -> &Counters {
         self.core.observer.counters()
     }

@@ -7,15 +7,19 @@
 //! The loader has already converted names to ids, parsed distributions and times, and rejected
 //! invalid input. The engine only asserts, and knows nothing about files or source positions.
 
-use super::{clock::ClockSkew, options::RunOptions};
+use super::{clock::ClockSkew, variation::SetupVariation};
 use crate::{
-    base::sampler::{Distribution, Sampler},
+    base::{
+        model_version::ModelVersion,
+        sampler::{Distribution, Sampler},
+    },
     engine::{
+        api::declarations::Attachment,
         clients::{Workload, retry_policy::ClientPolicy},
-        faults::{FaultBudget, FaultRule, Swarm, script::Script},
+        faults::{FaultBudget, FaultRule, Swarm, chaos::Chaos, last::LastAtStep, script::Script},
         network::{Link, LinkOrder, latency::LatencyModel},
         prelude::*,
-        storage::device::DiskModel,
+        storage::{device::DiskModel, images::CrashModel},
     },
 };
 use std::sync::Arc;
@@ -75,17 +79,73 @@ pub struct RunSetup {
     pub heal_at: Option<Time>,
     /// The end time of the run.
     pub end: Time,
+    /// The fault rules that each seed draws.
+    pub chaos: Option<Arc<Chaos>>,
+    /// The version of the engine's models.
+    pub version: ModelVersion,
+    /// The disk's atomic unit and the scripted crash images.
+    pub crash_model: CrashModel,
+    /// Lets every client continue in the quiet tail, to find out what stopping them has changed.
+    pub continues_clients: bool,
+    /// The clients that continue after their own `until` or, if they are followers, in the quiet
+    /// tail, for the same purpose.
+    pub ignoring_until: Vec<ClientId>,
+    /// Bounds the requests of the clients in `ignoring_until`.
+    pub throttle: Option<Throttle>,
+    /// The order of work that the protocol itself enforces, if any.
+    pub schedule: Attachment,
+    /// The targets and sides that fault rules name with `Last`.
+    pub last_at_steps: Vec<LastAtStep>,
+    /// The time at which the final check of hosts begins. The run ends with that check.
+    pub final_check_at: Option<Time>,
+    /// What the scenario guards, if it is a regression test. The engine does not read it.
+    pub guard: Attachment,
+    /// The edits that each seed makes to this configuration.
+    pub variation: Option<Arc<dyn SetupVariation>>,
+    /// Unless it is empty, the time of each listed request, in place of the workload's own.
+    pub request_times: Vec<Duration>,
+    /// Holds a listed request back until one of these clients could send it.
+    pub closed_loop: Option<ClosedLoop>,
+    /// The scripted fault rules that the budget limits as if they were random.
+    pub budgeted_rules: Vec<u16>,
+}
+
+/// Clients that each wait for the completion of their request, and then for `think`.
+#[derive(Clone, Copy, Debug)]
+pub struct ClosedLoop {
+    pub(crate) clients: u16,
+    pub(crate) think: Duration,
+}
+
+/// Lets a client send `burst` requests at its own pace, and then one per `interval` at most.
+#[derive(Clone, Copy, Debug)]
+pub struct Throttle {
+    pub(crate) burst: u64,
+    pub(crate) interval: Duration,
 }
 
 impl RunSetup {
-    /// Returns the options that have no public field.
-    #[inline]
-    pub(crate) fn options(&self) -> &RunOptions {
-        &self.script.options
-    }
-
-    pub(crate) fn options_mut(&mut self) -> &mut RunOptions {
-        &mut self.script.options
+    /// Returns the setup for a search of its own: without a script, chaos or what else ties it to
+    /// particular runs, and with the current models.
+    pub(crate) fn without_decisions(&self) -> Self {
+        Self {
+            script: Script::default(),
+            chaos: None,
+            version: ModelVersion::CURRENT,
+            crash_model: self.crash_model.without_script(),
+            continues_clients: false,
+            ignoring_until: Vec::new(),
+            throttle: None,
+            schedule: Attachment::default(),
+            last_at_steps: Vec::new(),
+            final_check_at: None,
+            guard: Attachment::default(),
+            variation: None,
+            request_times: Vec::new(),
+            closed_loop: None,
+            budgeted_rules: Vec::new(),
+            ..self.clone()
+        }
     }
 
     /// Returns whether a step is omitted. Only the first 64 can be.
@@ -96,8 +156,7 @@ impl RunSetup {
 
     /// Returns the fault rules that the scenario lists, without those of chaos.
     pub(crate) fn written_rules(&self) -> &[FaultRule] {
-        let first_drawn =
-            self.options().chaos.as_ref().map_or(usize::MAX, |chaos| chaos.first_rule);
+        let first_drawn = self.chaos.as_ref().map_or(usize::MAX, |chaos| chaos.first_rule);
         &self.rules[..first_drawn.min(self.rules.len())]
     }
 
@@ -137,6 +196,20 @@ impl RunSetup {
             ties: TieBreak::Insertion,
             heal_at: None,
             end,
+            chaos: None,
+            version: ModelVersion::CURRENT,
+            crash_model: CrashModel::default(),
+            continues_clients: false,
+            ignoring_until: Vec::new(),
+            throttle: None,
+            schedule: Attachment::default(),
+            last_at_steps: Vec::new(),
+            final_check_at: None,
+            guard: Attachment::default(),
+            variation: None,
+            request_times: Vec::new(),
+            closed_loop: None,
+            budgeted_rules: Vec::new(),
         }
     }
 }

@@ -14,15 +14,15 @@ use crate::{
 };
 use std::{fmt::Debug, panic::RefUnwindSafe, sync::Arc};
 
-/// A function from a seed to the edits of a configuration. The released `Script` holds one, and is unwind safe.
-pub(crate) trait SetupVariation: Debug + Send + Sync + RefUnwindSafe {
+/// A function from a seed to the edits of a configuration.
+pub trait SetupVariation: Debug + Send + Sync + RefUnwindSafe {
     fn apply(&self, setup: &mut RunSetup, seed: Seed);
 }
 
 impl RunSetup {
     /// Returns the configuration with which a seed runs.
     pub(crate) fn of_seed(self: &Arc<Self>, seed: Seed) -> Arc<Self> {
-        let Some(variation) = &self.options().variation else { return Arc::clone(self) };
+        let Some(variation) = &self.variation else { return Arc::clone(self) };
         let mut varied = Self::clone(self);
         variation.apply(&mut varied, seed);
         assert_eq!(varied.rules.len(), self.rules.len(), "a variation keeps the rules' indexes");
@@ -34,7 +34,7 @@ impl RunSetup {
 impl Core {
     /// Takes the configuration of a seed, and rebuilds the parts that have copied from the last one.
     pub(super) fn vary_setup(&mut self, seed: Seed) {
-        if self.original_setup.options().variation.is_none() {
+        if self.original_setup.variation.is_none() {
             return;
         }
         self.setup = self.original_setup.of_seed(seed);

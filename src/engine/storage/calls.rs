@@ -263,7 +263,7 @@ impl Core {
         let calls = self.storage(node).calls;
         if let Some(failure) = calls.failed_sync {
             let mut crash = self.crash_after_failed_sync(failure);
-            if !self.setup.options().crash_model.states_failed_sync {
+            if !self.setup.crash_model.states_failed_sync {
                 crash.mode = CrashMode::KeepCache;
             }
             return crash;

@@ -53,7 +53,7 @@ pub(crate) struct KeptWrite {
 
 /// The scenario's settings for crash images.
 #[derive(Clone, Debug)]
-pub(crate) struct CrashModel {
+pub struct CrashModel {
     pub(crate) atomic_bytes: u32,
     /// Whether the run has `Correction::AllCrashImages`.
     pub(crate) has_all_images: bool,

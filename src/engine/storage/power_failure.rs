@@ -35,7 +35,7 @@ pub(crate) struct KeptFiles {
 impl Core {
     /// Returns the circumstances of a change to a disk, whose event has just been traced.
     pub(crate) fn stamp(&self) -> Stamp {
-        let model = &self.setup.options().crash_model;
+        let model = &self.setup.crash_model;
         Stamp {
             event: self.observer.trace().latest(),
             atomic_bytes: model.atomic_bytes,
@@ -87,7 +87,7 @@ impl Core {
         let sectors = disk.unsynced().0;
         let changes = disk.ordered_name_count();
         let is_calm = script.otherwise == ScriptFallback::Calm;
-        let model = &self.setup.options().crash_model;
+        let model = &self.setup.crash_model;
         let repeats = !model.has_all_images;
         let scripted = model.scripted.get(&self.faults.id_hash(crash.rule));
 

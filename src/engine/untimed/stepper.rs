@@ -555,9 +555,8 @@ fn without_time(setup: &RunSetup) -> Arc<RunSetup> {
         rules: std::iter::once(explored_crash_rule()).chain(jumps).collect(),
         service: Vec::new(),
         heal_at: None,
-        script: setup.script.without_decisions(),
         manners: ClientPolicy::default(),
-        ..setup.clone()
+        ..setup.without_decisions()
     };
     Arc::new(setup)
 }

@@ -178,8 +178,7 @@ impl TracedProgram {
             None => Source::Program(create_tracer(), Tape::default()),
         };
         let finished = FinishedTape::default();
-        ctx.core().observer.counters_mut().record_mut().tape =
-            Attachment::new(Arc::clone(&finished));
+        ctx.core().observer.record.tape = Attachment::new(Arc::clone(&finished));
         TracedRun {
             program: self.clone(),
             key,

@@ -257,7 +257,7 @@ impl Caller {
         loss: Loss,
         ctx: &mut Ctx<'_, P>,
     ) -> Result<(), Halt> {
-        let version = ctx.core().setup.options().version;
+        let version = ctx.core().setup.version;
         let recovery = self.expected.check_recovery(&contents.found, loss, version);
         let recovery = recovery.map_err(|anomaly| contents.halt(anomaly))?;
         self.instability = self.instability.take().or(recovery.instability);

@@ -79,7 +79,7 @@ impl Cluster {
             self.boot(self.host_of(client), &FileTree::default(), hosts);
         }
         Alarm::NextRequest.set(Some(hosts.now()), hosts);
-        Alarm::FinalCheck.set(hosts.setup().options().final_check_at, hosts);
+        Alarm::FinalCheck.set(hosts.setup().final_check_at, hosts);
         Self::set_admin_alarms(hosts);
     }
 

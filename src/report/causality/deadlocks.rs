@@ -26,7 +26,7 @@ pub(crate) fn unbroken(run: &Run) -> impl Iterator<Item = Cycle<'_>> {
         let call = run.history.iter().find(|call| call.op == wait.op);
         call.is_some_and(|call| !matches!(call.ending, Some((_, OpOutcome::Ok(_)))))
     };
-    run.record().work.iter().filter_map(move |note| match &note.work {
+    run.record.work.iter().filter_map(move |note| match &note.work {
         Work::Deadlocked(waits) if waits.iter().all(is_stuck) => Some(Cycle { note, waits }),
         _ => None,
     })

@@ -276,14 +276,14 @@ fn message_faults<'r>(run: &'r Run, lasting: &[Fault<'_>]) -> Vec<Fault<'r>> {
         }
     }
 
-    let has_delays = has_effect(FaultClass::Delay) || run.details().has_scripted_messages;
+    let has_delays = has_effect(FaultClass::Delay) || run.details.has_scripted_messages;
     // In a short script, even a brief injected delay counts.
     let injected_min = if is_short_script(run) { Duration::ZERO } else { LATE_MIN };
     for decision in run.decisions.iter().filter(|_| has_delays) {
         if let RandomDecision::Message(sent, _, DeliveryOutcome::Takes(latencies)) = decision
             && let Some((send, &latency)) = run.entry(*sent).zip(latencies.last())
         {
-            let is_injected = run.details().delayed_sends.binary_search(sent).is_ok();
+            let is_injected = run.details.delayed_sends.binary_search(sent).is_ok();
             if LONG <= latency || is_injected && injected_min <= latency {
                 found.push((send, FaultKind::Delay(latency)));
             }

@@ -31,7 +31,7 @@ pub(crate) fn changes_before<'a>(
 ) -> impl Iterator<Item = Changed<'a>> {
     let earlier = &run.entries[..run.entries.partition_point(|entry| entry.event < end.event)];
     let own = earlier.iter().rev().filter(|entry| entry.who == end.who);
-    own.filter_map(|entry| match run.details().entry(entry.event)? {
+    own.filter_map(|entry| match run.details.entry(entry.event)? {
         EntryDetails::File(change) => Some((entry, &**change)),
         _ => None,
     })
@@ -44,7 +44,7 @@ pub(crate) fn changes_read_after<'a>(
     horizon: EventId,
 ) -> Vec<Changed<'a>> {
     let Some((crash, earlier_crashes)) = crashes.split_last() else { return Vec::new() };
-    let mut files = run.details().files_read(NodeId(crash.who.0), crash.event..=horizon);
+    let mut files = run.details.files_read(NodeId(crash.who.0), crash.event..=horizon);
     // A recovery reads no byte of a file that it finds empty, as it may after a truncation or a rename.
     // For a traced program, the opening of a file counts as a read.
     let mut changed = Vec::new();

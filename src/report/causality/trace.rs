@@ -46,7 +46,7 @@ pub(crate) fn causes(run: &Run, index: usize) -> impl Iterator<Item = usize> {
 
 /// Returns the requests that the message, record or timer of an entry names.
 pub(crate) fn requests_at(run: &Run, index: usize) -> Vec<Subject> {
-    let fields = run.details().fields(run.entries[index].event);
+    let fields = run.details.fields(run.entries[index].event);
     fields.into_iter().flat_map(of_payload).filter(|subject| subject.is_request()).collect()
 }
 

@@ -36,7 +36,7 @@ pub(in crate::report) struct CrashImage<'a> {
 impl<'a> CrashImage<'a> {
     /// Returns `None` unless the story has a crash that lost changes to files.
     pub(in crate::report) fn of(run: &'a Run, story: &Story) -> Option<Self> {
-        Some(Self { run, crash: run.details().file_crash(story.file_crash?)? })
+        Some(Self { run, crash: run.details.file_crash(story.file_crash?)? })
     }
 
     pub(in crate::report) fn inline(&self) -> [String; 2] {

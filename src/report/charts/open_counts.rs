@@ -133,7 +133,7 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
 /// the run has recorded them.
 fn replace_beliefs(run: &Run, points: &mut Vec<(Time, [u64; 2])>) {
     let mut periods = Table::<NodeId, Vec<(Time, Option<Time>)>>::new();
-    for (_, Exposure { node, period, .. }) in run.details().disks.exposed_records() {
+    for (_, Exposure { node, period, .. }) in run.details.disks.exposed_records() {
         let end = Some(period.end).filter(|end| *end < Time::MAX);
         periods.entry_or_default(*node).push((period.start, end));
     }
@@ -161,7 +161,7 @@ fn level(counts: &[(Time, u64)], at: Time) -> u64 {
 /// Adds a period for each change in the engine's log whose sync was faked. It ends with the node's next
 /// real sync or crash.
 fn add_faked_records(run: &Run, periods: &mut Table<NodeId, Vec<(Time, Option<Time>)>>) {
-    let effects = run.details().disks.effects.iter();
+    let effects = run.details.disks.effects.iter();
     let faked: Vec<_> = effects.filter(|it| it.class == FaultClass::Lie).collect();
     let is_faked =
         |sync: &TraceEntry| faked.binary_search_by_key(&sync.event, |it| it.event).is_ok();

@@ -114,7 +114,7 @@ impl Recovery {
         let node = NodeId(crash.who.0);
         let mut later = run.entries.iter().skip_while(|entry| entry.event <= crash.event);
         let boot = later.find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))?;
-        let note = run.record().work.iter().find(|note| note.event == boot.event)?;
+        let note = run.record.work.iter().find(|note| note.event == boot.event)?;
 
         let (mut written, mut synced) = (0, 0);
         let mut refused = None;
@@ -133,7 +133,7 @@ impl Recovery {
             }
         }
         let mut missing = Table::new();
-        for (record, exposure) in run.details().disks.missing_records(node, crash.event) {
+        for (record, exposure) in run.details.disks.missing_records(node, crash.event) {
             let state = match (exposure.is_damage, record <= synced) {
                 (true, _) => DAMAGED,
                 (false, true) => UNWRITTEN,
@@ -143,7 +143,7 @@ impl Recovery {
         }
 
         let mut destroyed = Table::new();
-        for write in run.details().file_crash(crash.event).iter().flat_map(|it| &it.changes) {
+        for write in run.details.file_crash(crash.event).iter().flat_map(|it| &it.changes) {
             if let FileChange::Write { name: Some(name), .. } = write.change
                 && let Some(record) = name.record().filter(|_| write.fate != Fate::Kept)
             {

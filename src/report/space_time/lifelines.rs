@@ -23,7 +23,7 @@ use crate::{
 /// Returns the run's intervals, without doubts about transactions that no row mentions.
 pub(super) fn spans(run: &Run, layout: &Layout<'_>) -> RunSpans {
     let mut spans = RunSpans::of(run);
-    let payloads = layout.rows.iter().filter_map(|row| run.details().fields(row.entry.event));
+    let payloads = layout.rows.iter().filter_map(|row| run.details.fields(row.entry.event));
     let mentioned: Set<_> = payloads.flat_map(PayloadFields::values).collect();
     spans.in_doubt.retain(|span| mentioned.contains(&FieldValue::Txn(span.subject.txn)));
     spans

@@ -9,7 +9,7 @@ use crate::{
     checkers::{Citation, Finding, FindingKind, Witness},
     engine::{
         events::named::NamedEvent,
-        faults::script::{InjectionPoint, RandomDecision, TRIGGERING_SEND},
+        faults::script::{InjectionPoint, RandomDecision},
         network::Endpoint,
         sim::runner::DOWN_REASON,
     },
@@ -62,8 +62,7 @@ impl<'a> Notes<'a> {
         let mut rule = None;
         let mut follows_send = false;
         for decision in &run.decisions {
-            let is_send =
-                matches!(decision, RandomDecision::Choice(_, name, _) if name == TRIGGERING_SEND);
+            let is_send = matches!(decision, RandomDecision::TriggeringSend(_));
             let is_at_send = std::mem::replace(&mut follows_send, is_send);
             match decision {
                 RandomDecision::Strike(fault)

@@ -90,7 +90,7 @@ impl ProtocolSlice<'_> {
         }
 
         let named = |entry: &TraceEntry| {
-            graph.run.details().fields(entry.event).map(of_payload).unwrap_or_default()
+            graph.run.details.fields(entry.event).map(of_payload).unwrap_or_default()
         };
         let mut own = named(entry);
         own.retain(|subject| graph.subjects.contains(subject));

@@ -146,7 +146,7 @@ impl<'a> Teller<'a> {
 
     /// Iterates over the notes up to the violation.
     fn notes(&self) -> impl DoubleEndedIterator<Item = &'a HostNote> + use<'a> {
-        let notes = &self.run.details().host_notes;
+        let notes = &self.run.details.host_notes;
         notes[..notes.partition_point(|note| note.after <= self.horizon)].iter()
     }
 
@@ -176,7 +176,7 @@ impl<'a> Teller<'a> {
         let Some((_, own)) = written(call) else { return call.node };
         let driver = Endpoint(self.run.catalog.nodes.len() as u16 + call.client.0);
         let period = call.invoked_at..=call.ending.map_or(Time::MAX, |(at, _)| at);
-        for note in self.run.details().host_notes.iter().rev() {
+        for note in self.run.details.host_notes.iter().rev() {
             if let HostActivity::Sent { value, to, .. } = note.activity
                 && (note.host, value) == (driver, own)
                 && period.contains(&note.at)
@@ -221,7 +221,7 @@ impl<'a> Teller<'a> {
 
     fn boot_step(&self, boot: &TraceEntry) -> Step {
         let node = NodeId(boot.who.0);
-        let files = self.run.details().files_read(node, boot.event..=self.horizon);
+        let files = self.run.details.files_read(node, boot.event..=self.horizon);
         let latest = &files[files.len().saturating_sub(OPENED_FILES_MAX)..];
         let names: Vec<String> = latest.iter().map(ToString::to_string).collect();
         let verb = if boot.at == Time::ZERO { "started" } else { "restarted" };

@@ -45,7 +45,7 @@ pub(in crate::report) fn effects<'r>(run: &'r Run, injection: &TraceEntry) -> Ve
         (Some(effect.class), injection.who) == (own, effect.node.into())
             && (start..=end).contains(&effect.event.0)
     };
-    run.details().disks.effects.iter().filter(is_own).collect()
+    run.details.disks.effects.iter().filter(is_own).collect()
 }
 
 /// Returns `None` if the fault had no effect on a disk.
@@ -95,7 +95,7 @@ fn failed_sync(run: &Run, effect: &DiskEffect, data: Option<String>) -> String {
     let next =
         own.find(|it| matches!(it.kind, TraceKind::Synced | TraceKind::Crash | TraceKind::Sync));
     let is_missing_after = |retry: &TraceEntry| {
-        let mut missing = run.details().disks.missing_records(effect.node, retry.event);
+        let mut missing = run.details.disks.missing_records(effect.node, retry.event);
         missing.any(|(_, it)| effect.withheld.iter().any(|write| name_of(write) == Some(it.name)))
     };
     let object = if effect.withheld.len() == 1 { "it" } else { "them" };
@@ -134,11 +134,11 @@ fn withheld(run: &Run, effects: &[&DiskEffect]) -> Option<String> {
 
 /// Returns whether a disk has acknowledged the record of an entry without persisting it.
 pub(super) fn is_falsely_synced(run: &Run, record: EventId) -> bool {
-    run.details().disks.effects.iter().any(|effect| effect.records.contains(&record))
+    run.details.disks.effects.iter().any(|effect| effect.records.contains(&record))
 }
 
 /// Returns whether a node's disk lacks a record up to `last` that it never held, just before an event.
 pub(super) fn lacks_records(run: &Run, node: NodeId, last: u64, event: EventId) -> bool {
-    let mut missing = run.details().disks.missing_records(node, event);
+    let mut missing = run.details.disks.missing_records(node, event);
     missing.any(|(record, exposure)| record <= last && !exposure.is_damage)
 }

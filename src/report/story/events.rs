@@ -144,7 +144,7 @@ impl<'a> Wording<'a> {
 /// these steps explain why a node acts as if it had never had it.
 pub(super) fn expiries(graph: &ProtocolGraph<'_>) -> Vec<Candidate> {
     let candidate = |index| {
-        let step = note_step(graph.run, &graph.run.record().work[index])?;
+        let step = note_step(graph.run, &graph.run.record.work[index])?;
         Some(Candidate::new(Some(Vertex::Note(index)), step).in_form(Form::Act).required())
     };
     graph.expiries().into_iter().filter_map(candidate).collect()
@@ -172,7 +172,7 @@ pub(super) fn payload_text(run: &Run, entry: &TraceEntry) -> String {
     if node_at(run, to).is_none() {
         return "the response".to_owned();
     }
-    if let Some(caption) = run.details().caption(entry.event) {
+    if let Some(caption) = run.details.caption(entry.event) {
         return caption.to_owned();
     }
     match run.catalog.messages.names().get(usize::from(entry.label)) {

@@ -144,7 +144,7 @@ fn of_events(wording: &Wording<'_>, key: &Key) -> Vec<Candidate> {
     let own = ProtocolSlice::new(&graph, &slice_of_key(&graph, key), wording, "").candidates();
     let operations: Set<_> = own.iter().filter_map(|it| it.step.operation).collect();
     let is_own = |entry: &TraceEntry| {
-        let fields = run.details().fields(entry.event);
+        let fields = run.details.fields(entry.event);
         let mut numbers = fields.into_iter().flat_map(|fields| fields.numbers(&key.name));
         numbers.any(|number| number.to_string() == key.value)
             || run.operation(entry).is_some_and(|op| operations.contains(&op))

@@ -129,12 +129,12 @@ pub(super) fn delay_rules(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Cand
 pub(super) fn scripted_delays(run: &Run) -> Option<Candidate> {
     let catalog = &run.catalog;
     let mut delays = Vec::new();
-    for (node, label, delay) in &run.details().scripted_timers {
+    for (node, label, delay) in &run.details.scripted_timers {
         let timer = &catalog.timers.names()[usize::from(*label)];
         let node = catalog.node(*node);
         delays.push(format!("{} for {node}'s timer {timer}", format_duration(*delay)));
     }
-    for (key, latency) in run.details().scripted_latencies.iter().filter(|it| it.1 < LONG) {
+    for (key, latency) in run.details.scripted_latencies.iter().filter(|it| it.1 < LONG) {
         let message = match key.carried {
             TrafficKind::Message(label) => &catalog.messages.names()[usize::from(label)],
             TrafficKind::Request => "a request",

@@ -141,7 +141,7 @@ impl<'a> ProtocolSlice<'a> {
             }
             Vertex::Note(index) if graph.is_incidental_expiry(index) => return None,
             Vertex::Note(index) => {
-                let mut step = note_step(run, &run.record().work[index])?;
+                let mut step = note_step(run, &run.record.work[index])?;
                 if let Some(key) = self.missed_fact(path).and_then(changed_key) {
                     step.append(&format!(", without key {key}"));
                 }
@@ -368,7 +368,7 @@ impl<'a> ProtocolSlice<'a> {
     /// has stored an event twice. The two differ only in what their caption omits.
     fn is_redelivered(&self, receipt: &TraceEntry) -> bool {
         let run = self.graph.run;
-        let caption = run.details().caption(receipt.event);
+        let caption = run.details.caption(receipt.event);
         let names_request =
             index_of(run, receipt.event).is_some_and(|it| !requests_at(run, it).is_empty());
         let mut earlier = run.entries.iter().take_while(|entry| entry.event < receipt.event);
@@ -378,7 +378,7 @@ impl<'a> ProtocolSlice<'a> {
                 (entry.kind, entry.who, entry.peer) == (receipt.kind, receipt.who, receipt.peer)
                     && entry.text != receipt.text
                     && run
-                        .details()
+                        .details
                         .caption(entry.event)
                         .zip(caption)
                         .is_some_and(|(earlier, own)| earlier.contains(own))

@@ -55,7 +55,7 @@ impl ProtocolSlice<'_> {
         }
         // Nothing is known of a timer whose handler a crash has stopped before any effect.
         let is_blank = self.graph.turns.effects(input).iter().all(|it| it.kind == TraceKind::Crash)
-            && run.details().changed_by(input.event).is_empty();
+            && run.details.changed_by(input.event).is_empty();
         if input.kind == TraceKind::Timer && self.is_interrupted(input) && is_blank && !is_cited {
             return None;
         }
@@ -97,7 +97,7 @@ impl ProtocolSlice<'_> {
         }
         step.operation = run.operation(input).filter(|_| node_at(run, input.peer).is_none());
 
-        let has_changes = !run.details().changed_by(input.event).is_empty();
+        let has_changes = !run.details.changed_by(input.event).is_empty();
         let is_needed = self.graph.is_sliced() || self.graph.is_waiting && self.is_required(path);
         let mut candidate = Candidate::on(path, step).alone_if(has_changes || is_needed);
         let offset = sanitize(&format!("{} {occasion}", run.catalog.node(node))).len();
@@ -135,7 +135,7 @@ impl ProtocolSlice<'_> {
             (TraceKind::Boot, Some(crash)) => {
                 let mut lost = self.graph.lost_records(crash);
                 for record in &mut lost {
-                    if let Some(caption) = run.details().caption(record.written) {
+                    if let Some(caption) = run.details.caption(record.written) {
                         record.text = format!("\"{}\"", caption.replace('"', "'"));
                     }
                 }
@@ -155,7 +155,7 @@ impl ProtocolSlice<'_> {
         match run.panic_message() {
             Some(message) if is_hang(message) => "did not return",
             Some(message) if is_engine_error(message) => "got an error from its storage engine",
-            _ if run.details().has_wrecked_node => "panicked",
+            _ if run.details.has_wrecked_node => "panicked",
             _ => "a check of the result panicked",
         }
     }
@@ -166,7 +166,7 @@ impl ProtocolSlice<'_> {
             let files = list_files_read(self.graph.run, input);
             return files.map(|files| format!(", read {files}")).unwrap_or_default();
         }
-        let reads = &self.graph.run.details().last_reads;
+        let reads = &self.graph.run.details.last_reads;
         let last = reads[reads.len().saturating_sub(READS_MAX)..].iter();
         let last: Vec<String> = last.map(|(file, range)| format!("{file}[{range:?}]")).collect();
         match reads.len() {
@@ -225,7 +225,7 @@ impl ProtocolSlice<'_> {
 
         for effect in effects {
             match effect.kind {
-                TraceKind::Write if run.details().is_lost(effect.event) => {
+                TraceKind::Write if run.details.is_lost(effect.event) => {
                     details.push(format!("wrote {} without a sync", payload_text(run, effect)));
                 }
                 TraceKind::Reply => details.push(self.describe_reply(input, effect)),
@@ -259,7 +259,7 @@ impl ProtocolSlice<'_> {
     /// If the changes are too long, truncations come first, and then the fields that most cited turns
     /// change. The invariant is likeliest to depend on these.
     fn describe_changes(&self, input: &TraceEntry) -> Option<String> {
-        let mut changes: Vec<_> = self.graph.run.details().changed_by(input.event).iter().collect();
+        let mut changes: Vec<_> = self.graph.run.details.changed_by(input.event).iter().collect();
         let whole = FieldChange::join(changes.iter().copied());
         if whole.len() <= CHANGES_CHARS_MAX {
             return (!changes.is_empty()).then_some(whole);
@@ -286,7 +286,7 @@ impl ProtocolSlice<'_> {
 
     /// Returns the number of cited turns that change a field.
     fn citations_of(&self, field: &str) -> usize {
-        let details = self.graph.run.details();
+        let details = &self.graph.run.details;
         let cited = self.graph.witness.citations.iter().map(|it| details.changed_by(it.event));
         cited.filter(|changes| changes.iter().any(|change| change.affects(field))).count()
     }
@@ -342,19 +342,19 @@ impl ProtocolSlice<'_> {
     /// A later step that receives one of its messages says enough about a turn that has changes.
     fn lists_sends(&self, input: &TraceEntry) -> bool {
         let is_told = |send| self.distance_of_receipt(send).is_some_and(|it| it <= NEAR_DISTANCE);
-        self.graph.run.details().changed_by(input.event).is_empty()
+        self.graph.run.details.changed_by(input.event).is_empty()
             || !self.sends(input).any(is_told)
             || 1 < self.receivers(input).len()
             || self.is_interrupted(input)
     }
 
     fn is_interrupted(&self, input: &TraceEntry) -> bool {
-        let mut causes = self.graph.run.details().changes.iter().flat_map(|it| &it.interrupted);
+        let mut causes = self.graph.run.details.changes.iter().flat_map(|it| &it.interrupted);
         causes.any(|cause| self.graph.turns.input(*cause).is_some_and(|it| it.event == input.event))
     }
 
     fn timers_set_by(&self, input: &TraceEntry) -> impl Iterator<Item = String> {
-        let all = self.graph.run.details().changes.iter().flat_map(|changes| &changes.timers);
+        let all = self.graph.run.details.changes.iter().flat_map(|changes| &changes.timers);
         let turn_of = |cause| self.graph.turns.input(cause).map(|turn| turn.event);
         all.filter(move |timer| {
             input.event <= timer.cause && turn_of(timer.cause) == Some(input.event)

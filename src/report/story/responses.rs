@@ -101,7 +101,7 @@ pub(super) fn add_requests(
 pub(super) fn name_of_request(run: &Run, receipt: &TraceEntry) -> String {
     let label = run.catalog.messages.name(receipt.label).to_string();
     let caption = run
-        .details()
+        .details
         .caption(receipt.event)
         .filter(|it| !it.starts_with(&label) && it.len() <= CAPTION_CHARS_MAX);
     caption.map_or(label, str::to_owned)

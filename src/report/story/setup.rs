@@ -65,7 +65,7 @@ pub(super) fn of(run: &Run, property: &str, slice: &Slice, system: &Circumstance
         sentences.extend(omitted().filter(|it| is_in_slice(it.0)).map(|(_, step)| safeguard(step)));
         sentences.extend(settings_behind(system.symptom, &run.finding(property).setup));
     }
-    if !run.details().violated_without_choices.contains(&property) {
+    if !run.details.violated_without_choices.contains(&property) {
         sentences.extend(system.choices.iter().cloned());
     }
     sentences.extend(system.caveats(run));

@@ -14,7 +14,7 @@ use crate::{checkers::Witness, engine::storage::outcome::ShortWrite, report::pre
 pub(super) fn steps(run: &Run, witness: &Witness) -> Vec<Candidate> {
     let last_cited = witness.citations.iter().map(|citation| citation.event).max();
     let horizon = last_cited.unwrap_or(EventId(u32::MAX));
-    let details = run.details();
+    let details = &run.details;
     let boots = run.entries.iter().filter(|entry| entry.kind == TraceKind::Boot);
     let openings = boots.map(|entry| entry.event).chain(details.closes.iter().copied());
 

@@ -64,7 +64,7 @@ pub(super) fn add_steps(
     let last_cited = witness.citations.iter().map(|citation| citation.event).max();
     let horizon = last_cited.unwrap_or(EventId(u32::MAX));
     let crashes = crashes_to_tell(wording, offered, horizon);
-    let outcome = |crash: &Fault<'_>| run.details().file_crash(crash.entry.event);
+    let outcome = |crash: &Fault<'_>| run.details.file_crash(crash.entry.event);
     let with_loss = crashes.iter().filter_map(|(_, crash)| outcome(crash));
     let main = with_loss.rev().find(|it| it.has_loss()).map(|it| it.crash);
 
@@ -133,8 +133,8 @@ fn step_at(run: &Run, entry: &TraceEntry, predicate: &str) -> Step {
 /// Tells what a crash has kept and lost of the node's files, or the records that its disk had falsely
 /// acknowledged. The restart of a user's protocol names those itself.
 pub(super) fn crash_outcome(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
-    let lost = run.details().lost_in(crash.event);
-    let predicate = match run.details().file_crash(crash.event) {
+    let lost = run.details.lost_in(crash.event);
+    let predicate = match run.details.file_crash(crash.event) {
         Some(outcome) => describe_crash(outcome),
         None if !lost.first()?.was_acknowledged || is_users(run) => return None,
         None if run.catalog.is_system() => {
@@ -197,7 +197,7 @@ fn tells_change(told: &[Candidate], change: EventId) -> bool {
 /// Tells the node's last rename, truncation or removals before a crash that has not undone them. They
 /// may have discarded data that the recovery then needed.
 fn last_discard(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
-    let unsynced = run.details().file_crash(crash.event).map_or(&[][..], |it| &it.changes);
+    let unsynced = run.details.file_crash(crash.event).map_or(&[][..], |it| &it.changes);
     if unsynced.iter().any(|it| it.change.discards()) || unsynced.is_empty() && !is_users(run) {
         return None;
     }
@@ -225,7 +225,7 @@ fn decision(run: &Run, crash: &TraceEntry) -> Option<Candidate> {
     let mut later = run.entries.iter().skip_while(|entry| entry.event <= crash.event);
     let boot = later.find(|entry| (entry.kind, entry.who) == (TraceKind::Boot, crash.who))?;
     let (index, note) =
-        run.record().work.iter().enumerate().find(|(_, it)| it.event == boot.event)?;
+        run.record.work.iter().enumerate().find(|(_, it)| it.event == boot.event)?;
     Some(Candidate::new(Some(Vertex::Note(index)), note_step(run, note)?))
 }
 

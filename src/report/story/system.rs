@@ -93,7 +93,7 @@ impl SystemSlice<'_> {
             Vertex::Omitted(event) => {
                 run.entry(event).map(|it| self.wording.omitted_step(it, None))
             }
-            Vertex::Note(index) => self.note_step(&run.record().work[index]),
+            Vertex::Note(index) => self.note_step(&run.record.work[index]),
             Vertex::Fetched(delivery) => activity.arrival_step(delivery),
             Vertex::Requeued(delivery) => activity.requeue_step(delivery),
             Vertex::Busy(node, at) => busy_step(activity, node, at),

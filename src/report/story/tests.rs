@@ -16,16 +16,15 @@ use crate::{
 fn make_opaque(run: &mut Run) {
     let request =
         |fields: &Fields| fields.iter().filter(|(name, _)| name.as_str() == "request").collect();
-    run.counters
-        .record_mut()
+    run.record
         .work
         .retain(|note| !matches!(note.work, Work::Reached { .. } | Work::Returned { .. }));
-    for note in &mut run.counters.record_mut().work {
+    for note in &mut run.record.work {
         if let Work::Replied { returned, .. } = &mut note.work {
             *returned = None;
         }
     }
-    for note in &mut run.counters.record_mut().work {
+    for note in &mut run.record.work {
         match &mut note.work {
             Work::Began { action, .. } => {
                 (action.reads, action.writes) = (Vec::new(), Vec::new());

@@ -47,7 +47,7 @@ fn has_input_between(run: &Run, node: NodeId, after: EventId, until: EventId) ->
 
 /// Tells the requests for maintenance that have made a told change of a file, or else the last one.
 fn admin_steps(run: &Run, horizon: EventId, told: &[Candidate]) -> Vec<Step> {
-    let requests = &run.details().admin_requests;
+    let requests = &run.details.admin_requests;
     let last_until = |until: EventId| requests.iter().rfind(|(event, _)| *event <= until).copied();
     let mut chosen = Set::new();
     for change in told.iter().filter_map(|it| run.entry(it.step.event?)) {
@@ -72,7 +72,7 @@ fn admin_steps(run: &Run, horizon: EventId, told: &[Candidate]) -> Vec<Step> {
 
 /// Tells the last lines that the program has printed in the handler that has met the violation.
 fn error_output(run: &Run, horizon: EventId) -> Option<Step> {
-    let outputs = &run.details().error_output;
+    let outputs = &run.details.error_output;
     let (input, node, _) = outputs.iter().rfind(|(input, ..)| *input <= horizon)?;
     if has_input_between(run, *node, *input, horizon) {
         return None;
@@ -99,7 +99,7 @@ fn shorten(line: &str) -> String {
 
 /// Lists the files that a handler has read. Of many, it names those that have changed last.
 pub(super) fn list_files_read(run: &Run, input: &TraceEntry) -> Option<String> {
-    let mut files = run.details().files_read(NodeId(input.who.0), input.event..=input.event);
+    let mut files = run.details.files_read(NodeId(input.who.0), input.event..=input.event);
     let mut others = 0;
     if NAMED_FILES_MAX + 1 < files.len() && !run.catalog.traced_program.is_empty() {
         let changes = changes_before(run, input);
@@ -119,7 +119,7 @@ pub(super) fn as_opened(run: &Run, crash: &FileCrash, horizon: EventId) -> Optio
     if run.catalog.traced_program.is_empty() {
         return None;
     }
-    let mut opened = run.details().files_read(crash.node, crash.crash..=horizon);
+    let mut opened = run.details.files_read(crash.node, crash.crash..=horizon);
     // A change has the name that its file had then, and a lost rename gives a file its earlier one.
     let mut changes: Vec<_> = changes_before(run, run.entry(crash.crash)?).collect();
     for _ in ["backwards", "forwards"] {

@@ -139,14 +139,14 @@ fn undelivered_events(graph: &ProtocolGraph<'_>) -> Vec<Step> {
     let run = graph.run;
     let mut known = Set::new();
     let mut steps = Vec::new();
-    for note in &run.record().work {
+    for note in &run.record.work {
         let Work::Announced(event) = &note.work else { continue };
         let Announcement { saga, name, caption, subscribers, unsubscribed } = &**event;
         if !graph.concerns(&[Subject::Request(saga.cast_signed())]) || !known.insert(caption) {
             continue;
         }
         let is_published = run.entries.iter().any(|entry| {
-            entry.kind == TraceKind::Send && run.details().caption(entry.event) == Some(caption)
+            entry.kind == TraceKind::Send && run.details.caption(entry.event) == Some(caption)
         });
         if !is_published && !subscribers.is_empty() {
             let verb = if subscribers.len() == 1 { "waits" } else { "wait" };

@@ -32,7 +32,7 @@ pub(crate) fn never_fired(plan: &Plan, rules: &[RuleReport]) -> Vec<String> {
             "it is scheduled for {at}, but no faults are injected in the quiet tail, which \
              begins at {tail}: schedule it earlier, or shorten `run.quiet_tail`"
         ),
-        _ if plan.setup.options().last_at_steps.iter().any(|last| last.rule == rule.id) => {
+        _ if plan.setup.last_at_steps.iter().any(|last| last.rule == rule.id) => {
             "its trigger did not occur after a server had logged the event of `Last`: see the line \
              `seen`, and compare `events` with the output that `--trace` shows"
                 .to_owned()

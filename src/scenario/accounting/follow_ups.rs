@@ -53,8 +53,7 @@ pub(super) fn unsent(plan: &Plan, simulation: &dyn Simulation) -> Vec<Diagnostic
 /// Withdraws the pass of each property that is violated if all follow-ups are sent.
 pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     let FinishedRun { setup, .. } = *run;
-    let is_second_run =
-        setup.options().continues_clients || !setup.options().ignoring_until.is_empty();
+    let is_second_run = setup.continues_clients || !setup.ignoring_until.is_empty();
     if is_second_run || results.iter().any(is_violated) || !results.iter().any(is_passing) {
         return;
     }
@@ -67,8 +66,7 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
         latest.checked_add(length).unwrap_or(Time::MAX).min(Time::ZERO + length * EXTENSION_MAX);
     let mut longer = RunSetup { end, until: setup.until.min(setup.end), ..setup.clone() };
     let followers = run.streams.iter().filter(|it| is_follower(setup, it));
-    longer.options_mut().ignoring_until =
-        followers.flat_map(|it| it.clients.clone().map(ClientId)).collect();
+    longer.ignoring_until = followers.flat_map(|it| it.clients.clone().map(ClientId)).collect();
     let (_, fix) = cause_and_fix(setup, earliest);
     let reason = format!("it is violated if all follow-up calls are sent: {fix}");
     doubt_passes_in(run, longer, u64::MAX, &reason, results);

@@ -142,7 +142,7 @@ fn has_faults(simulation: &dyn Simulation) -> bool {
 
 pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     let plan = run.plan;
-    let tally = &run.simulation.counters().record().tally;
+    let tally = &run.simulation.record().tally;
     let Some(system) = plan.catalog.blueprint() else { return };
     if !claims_a_pass(plan) || results.iter().any(is_violated) {
         return;
@@ -185,7 +185,7 @@ pub(super) fn of_run(
     if results.iter().any(is_violated) || has_faults(simulation) {
         return Vec::new();
     }
-    let tally = &simulation.counters().record().tally;
+    let tally = &simulation.record().tally;
     let mut coverage = ModelCoverage::new(system, &plan.text, tally);
     coverage.risks = super::risks::of_run(plan, tally, &coverage);
     let warning = |finding: &ModelFinding<'_>| {

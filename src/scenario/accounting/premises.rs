@@ -240,7 +240,7 @@ impl Plan {
         );
         let has_fixed_requests = is_one_request || !setup.workload.listed().is_empty();
         let has_fixed_faults = setup.rules.iter().all(|rule| !rule.when.is_random());
-        let is_fixed = has_fixed_requests && has_fixed_faults && setup.options().chaos.is_none();
+        let is_fixed = has_fixed_requests && has_fixed_faults && setup.chaos.is_none();
 
         // The user wrote the properties of `Rules`, and a system has `intended` for its idle parts.
         let comes_with_check = check.entry.properties.iter().any(|info| info.name == property);

@@ -23,7 +23,7 @@ use crate::{
     checkers::rules::{LENGTHEN, is_reachability},
     engine::{
         clients::{RequestStream, StoppedClient},
-        sim::options::Throttle,
+        sim::setup::Throttle,
         sim::{cancel::RunCancelled, runner::Simulation},
     },
     scenario::{
@@ -240,7 +240,7 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
         doubt_passes(run, run.setup.end, Vec::new(), reason, results);
     }
     // The second run itself is not extended.
-    if !run.setup.options().continues_clients {
+    if !run.setup.continues_clients {
         complete_counts(run, results);
         doubt_silence(run, results);
     }
@@ -261,7 +261,7 @@ fn doubt_silence(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     let mut setup = with_clients(run, Time::MAX, Time::ZERO + length, clients);
     let requests = SILENT_REQUESTS_MIN.max(run.events / EVENTS_PER_SILENT_REQUEST);
     let burst = requests.div_ceil(clients_min);
-    setup.options_mut().throttle =
+    setup.throttle =
         Some(Throttle { burst, interval: Duration::from_nanos(length.as_nanos() / burst) });
     let events_max = run.events * EVENTS_GROWTH_MAX + EVENTS_ALLOWANCE;
     let reason = match passes_until {
@@ -378,9 +378,8 @@ fn with_clients(
     let ends_early = run.setup.until < run.setup.end && ignoring_until.is_empty();
     let workload_end = if ends_early { run.setup.until } else { end.max(run.setup.until) };
     setup.until = until.min(workload_end);
-    let options = setup.options_mut();
-    options.continues_clients = true;
-    options.ignoring_until = ignoring_until;
+    setup.continues_clients = true;
+    setup.ignoring_until = ignoring_until;
     setup
 }
 

@@ -44,12 +44,7 @@ pub(super) fn prepare(
     // A shorter duration is a latency or an interval.
     hints.timeouts.retain(|timeout| profile.outages.0 * 8 < timeout.length);
     let outage_max = settings.outage_max.unwrap_or(profile.until.saturating_since(Time::ZERO));
-    add_durations(
-        &mut hints,
-        &measured.counters.record().expiries,
-        profile.outages.0 * 8,
-        outage_max,
-    );
+    add_durations(&mut hints, &measured.expiries, profile.outages.0 * 8, outage_max);
     let roles = profile.roles.iter().map(|role| role.iter().copied().collect::<NodeSet>());
     let roles: Vec<NodeSet> = roles.collect();
     let is_target = |role: &NodeSet| !role.minus(hints.proxies).is_empty();
@@ -70,9 +65,7 @@ pub(super) fn prepare(
     Aim {
         claims: claims(&sites, &measured.counters, catalog, &hints),
         sites,
-        failover: failover
-            .filter(|_| setup.options().version.has(Correction::FailoverFocus))
-            .map(|it| it.0),
+        failover: failover.filter(|_| setup.version.has(Correction::FailoverFocus)).map(|it| it.0),
         roles: if targets.is_empty() { roles } else { targets },
         outage_max: outage_max.max(profile.outages.1),
         selects_latencies: root.field(&plan.text, "weather").is_none(),

@@ -29,6 +29,8 @@ pub(super) struct Measurement {
     /// The rounded number of messages.
     pub(super) messages: u64,
     pub(super) counters: Counters,
+    /// The lifetimes of a program's leases.
+    pub(super) expiries: Vec<Duration>,
     pub(super) history: Vec<HistoryEntry>,
 }
 
@@ -72,7 +74,8 @@ pub(super) fn measure(plan: &Plan, setup: &RunSetup, settings: &ChaosSettings) -
     };
     let messages = rounded(counters.messages_sent());
     let history = simulation.history().to_vec();
-    Measurement { profile, messages, counters: counters.clone(), history }
+    let expiries = simulation.record().expiries.clone();
+    Measurement { profile, messages, counters: counters.clone(), expiries, history }
 }
 
 /// Returns the setup of the measured run, which ends at `until`.

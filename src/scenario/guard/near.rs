@@ -92,7 +92,7 @@ pub(in crate::scenario) fn install(registry: &Registry, plan: &mut Plan) -> Resu
     let was_found_by_seed = guard.settings.seed.is_some();
 
     let setup = Arc::make_mut(&mut plan.setup);
-    if setup.options().final_check_at.is_some() {
+    if setup.final_check_at.is_some() {
         postpone_final_check(setup, &original);
     } else {
         if was_found_by_seed {
@@ -101,14 +101,14 @@ pub(in crate::scenario) fn install(registry: &Registry, plan: &mut Plan) -> Resu
         }
         set_phases(setup, &original, is_liveness);
     }
-    if original.options().chaos.is_some() {
+    if original.chaos.is_some() {
         // Chaos sets these without naming them in the text.
         setup.weather = original.weather;
         setup.messages_expected = original.messages_expected;
         setup.budget = original.budget;
     }
-    setup.options_mut().closed_loop = pacing::closed_loop(&*original.workload);
-    setup.options_mut().variation = Some(Arc::new(NearVariation::of(original)));
+    setup.closed_loop = pacing::closed_loop(&*original.workload);
+    setup.variation = Some(Arc::new(NearVariation::of(original)));
     // They would call the original's settings for random faults ineffective.
     plan.warnings.clear();
     Ok(())
@@ -122,7 +122,7 @@ fn postpone_final_check(setup: &mut RunSetup, original: &RunSetup) {
     setup.heal_at = Some(repair + delay);
     setup.until = repair + delay;
     setup.end = setup.end.checked_add(delay).unwrap_or(Time::MAX);
-    let final_check_at = &mut setup.options_mut().final_check_at;
+    let final_check_at = &mut setup.final_check_at;
     *final_check_at = final_check_at.map(|at| at + delay);
 }
 

@@ -169,6 +169,21 @@ impl ScenarioScope {
             geometry: _,
             ablated: _,
             end: _,
+            crash_model: _,
+            // Each of these concerns particular timed runs.
+            chaos: _,
+            version: _,
+            continues_clients: _,
+            ignoring_until: _,
+            throttle: _,
+            schedule: _,
+            last_at_steps: _,
+            final_check_at: _,
+            guard: _,
+            variation: _,
+            request_times: _,
+            closed_loop: _,
+            budgeted_rules: _,
         } = &*plan.setup;
 
         let mut links = std::iter::once(link).chain(links.iter().map(|(_, link)| link));

@@ -62,7 +62,7 @@ impl Exporter<'_> {
         let Some(latest) = self.requests_of(op).last() else { return Ok(false) };
         let (_, run) = self.run_draft(Duration::ZERO)?;
         let is_answer = |event: EventId| {
-            matches!(run.details().entry(event), Some(EntryDetails::Reply(to, sent))
+            matches!(run.details.entry(event), Some(EntryDetails::Reply(to, sent))
                 if (*to, *sent) == (op, answer))
         };
         let sender = run.decisions.iter().find_map(|decision| {

@@ -9,10 +9,7 @@
 
 use crate::{
     base::ids::Topic,
-    engine::faults::{
-        FaultAction, FaultTarget,
-        script::{ChoiceKey, TRIGGERING_SEND},
-    },
+    engine::faults::{FaultAction, FaultTarget, script::TriggeringSend},
     scenario::model::Event,
     search::prelude::*,
 };
@@ -22,7 +19,7 @@ pub(super) fn trigger_before_send(run: &Run, position: usize) -> TriggerSpec {
     let (send, now, _) = injection_at_send(&run.decisions[position - 1..])
         .expect("the engine logs a triggering send before its injection");
     let topic = u32::try_from(send.topic.0).ok().filter(|_| send.topic != Topic::NONE);
-    let label = u16::try_from(send.label).expect("the index of a message type");
+    let label = send.label;
     let has_topic = |other: Topic| topic.is_none() || other == send.topic;
     let earlier = &run.decisions[..position];
     let is_sent = |decision: &&RandomDecision| {
@@ -51,12 +48,12 @@ pub(super) fn trigger_before_send(run: &Run, position: usize) -> TriggerSpec {
 
 /// If `decisions` begin with a send and its injection, returns the send, the time, and whether the
 /// fault crashes the sender.
-fn injection_at_send(decisions: &[RandomDecision]) -> Option<(ChoiceKey, Time, bool)> {
-    let [RandomDecision::Choice(send, name, _), RandomDecision::Strike(injection), ..] = decisions
+fn injection_at_send(decisions: &[RandomDecision]) -> Option<(TriggeringSend, Time, bool)> {
+    let [RandomDecision::TriggeringSend(send), RandomDecision::Strike(injection), ..] = decisions
     else {
         return None;
     };
     let crashes_sender = matches!(&injection.what,
         FaultAction::Crash { node: FaultTarget::OneOf(nodes), .. } if nodes[..] == [send.node]);
-    (name == TRIGGERING_SEND).then_some((*send, injection.at, crashes_sender))
+    Some((*send, injection.at, crashes_sender))
 }

@@ -186,11 +186,10 @@ fn baseline_setup(setup: &RunSetup) -> RunSetup {
         force: constant_median(&setup.force),
         clocks: ClockSkew::default(),
         service: setup.service.iter().map(baseline_service).collect(),
-        script: setup.script.without_decisions(),
         rules: Vec::new(),
         swarm: Swarm::Off,
         ties: TieBreak::Insertion,
-        ..setup.clone()
+        ..setup.without_decisions()
     }
 }
 

@@ -125,7 +125,7 @@ impl MatrixBuilder<'_> {
     /// Adds a cell for each image of a crash whose cell keeps nothing.
     pub(super) fn add_images(&mut self, plain: &MatrixFault) -> Result<(), MatrixError> {
         let run = self.record(plain)?;
-        let Some(crash) = run.details().file_crashes.first() else {
+        let Some(crash) = run.details.file_crashes.first() else {
             return self.add_recovery_crashes(plain, &run);
         };
         if !self.is_new_crash_point(&run, crash) {
@@ -187,7 +187,7 @@ impl MatrixBuilder<'_> {
             both.faults.push(crash);
             self.add(both.clone())?;
             let run = self.record(&both)?;
-            let second = run.details().file_crashes.iter().find(|it| boot.event < it.crash);
+            let second = run.details.file_crashes.iter().find(|it| boot.event < it.crash);
             for fault in second.map_or_else(Vec::new, |it| with_images(&both, it, RECOVERY_ROW)) {
                 self.add(fault)?;
             }

@@ -120,7 +120,7 @@ impl Profile {
         // The latest site of each execution.
         let mut latest = Table::<(NodeId, u64), usize>::new();
         let mut start = None;
-        for note in &run.record().work {
+        for note in &run.record.work {
             match note.work {
                 Work::Started { task, name, input, .. } => {
                     starts.insert((note.node, task), (name, input));

@@ -111,7 +111,7 @@ fn start_time(original: &Plan, run: &Run) -> Duration {
 }
 
 fn setup_time(run: &Run) -> Duration {
-    let mut notes = run.details().host_notes.iter();
+    let mut notes = run.details.host_notes.iter();
     let note = notes.find(|note| matches!(note.activity, HostActivity::SetUp));
     note.map_or(run.end.end, |note| note.at).saturating_since(Time::ZERO)
 }

@@ -11,7 +11,7 @@ use super::{
     CapturedRun, SEED, ShrinkContext, ShrinkResult, event_limit, freeze, judge, plan_in_mode,
 };
 use crate::{
-    engine::faults::script::{DelaySource, ScriptMode, TRIGGERING_SEND},
+    engine::faults::script::{DelaySource, ScriptMode},
     scenario::{
         candidate::Candidate,
         script::{ChoiceLine, ScriptedDuration},
@@ -73,7 +73,7 @@ fn unlisted(draft: &Draft, run: &Run) -> Vec<Line> {
                     lines.push(Line::Timer(line));
                 }
             }
-            RandomDecision::Choice(key, label, 0) if label != TRIGGERING_SEND => {
+            RandomDecision::Choice(key, label, 0) => {
                 lines.push(Line::Choice(freeze::choice_line(&run.catalog, *key, label, 0)));
             }
             _ => {}

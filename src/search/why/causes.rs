@@ -176,7 +176,7 @@ fn rule_removal(plan: &Plan, rule: usize) -> Option<Override> {
     if let Some(written) = written.find(|written| written.indexes.contains(&rule)) {
         return Some((fault_path(written.position, &written.first().id), "None".to_owned()));
     }
-    let drawn = plan.setup.options().chaos.as_ref()?.kind_of(rule)?;
+    let drawn = plan.setup.chaos.as_ref()?.kind_of(rule)?;
     let (_, setting, _) = chaos::KINDS.iter().find(|(kind, ..)| *kind == drawn)?;
     Some((format!("{}.{setting}", chaos::SECTION), "false".to_owned()))
 }
@@ -209,7 +209,7 @@ fn fault_removals(failing: &FailingRun<'_>, scenario: &Scenario) -> Vec<Removal>
 
 /// Returns experiments that each switch off one kind of fault that chaos injected in the run.
 fn chaos_removals(failing: &FailingRun<'_>) -> Vec<Removal> {
-    let Some(drawn) = &failing.plan.setup.options().chaos else { return Vec::new() };
+    let Some(drawn) = &failing.plan.setup.chaos else { return Vec::new() };
     let rules = failing.captured.run.rules.iter().enumerate();
     let fired = rules.filter(|(_, rule)| rule.counts.fired > 0);
     let fired: Vec<_> = fired.filter_map(|(index, _)| drawn.kind_of(index)).collect();

@@ -69,7 +69,7 @@ pub(super) fn faults(plan: &Plan, run: &Run) -> Option<Value> {
 
 /// Lists the rules that chaos drew and injected, each with the setting that switches its kind off.
 fn chaos_faults(plan: &Plan, run: &Run) -> Vec<Value> {
-    let Some(drawn) = &plan.setup.options().chaos else { return Vec::new() };
+    let Some(drawn) = &plan.setup.chaos else { return Vec::new() };
     let mut rules = plan.setup.rules.clone();
     drawn.draw_rules(&mut rules, &Draws::new(run.seed));
     let fired = rules.iter().zip(&run.rules).enumerate().filter(|(_, (_, it))| it.counts.fired > 0);

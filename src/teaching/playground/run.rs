@@ -158,7 +158,7 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run, story: Option<&Story>)
         "failure": story.map(|story| failure(run, story)),
         "architecture": outline(run),
         "faults": faults(plan, run),
-        "has_random_faults": plan.setup.options().chaos.is_some()
+        "has_random_faults": plan.setup.chaos.is_some()
             || plan.setup.rules.iter().any(|rule| rule.when.is_random()),
         "faults_until": plan.setup.heal_at.unwrap_or(plan.setup.end).as_nanos(),
         "steps": steps.collect::<Value>(),

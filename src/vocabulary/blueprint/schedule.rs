@@ -285,7 +285,7 @@ impl fmt::Display for Point {
 impl RunSetup {
     /// Returns the schedule that its runs follow.
     pub(crate) fn schedule(&self) -> Option<&Arc<Schedule>> {
-        self.options().schedule.get()
+        self.schedule.get()
     }
 }
 

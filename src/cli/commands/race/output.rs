@@ -108,7 +108,7 @@ impl Report<'_> {
         let mut left_out = Vec::new();
         let system = self.plan.catalog.blueprint().expect("only a system is raced");
         if !self.plan.setup.rules.is_empty()
-            || self.plan.setup.options().chaos.is_some()
+            || self.plan.setup.chaos.is_some()
             || !system.restores.is_empty()
         {
             left_out.push("the scenario's faults".to_owned());

@@ -237,7 +237,7 @@ fn likely_causes(recorded: &RecordedRun, run: &Run, has_diverged: bool) -> Vec<S
     }
     if recorded.address().1 != run.hash
         && !recorded.model_version().has(Correction::ConsumerResumesAfterExpiry)
-        && run.record().tally.reached().contains(&EXPIRED_SUSPECTS)
+        && run.record.tally.reached().contains(&EXPIRED_SUSPECTS)
     {
         reasons.push(
             "it cannot be reproduced, because it reaches a corrected bug of the simulator: with \

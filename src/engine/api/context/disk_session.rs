@@ -84,7 +84,7 @@ impl<P: Protocol> Ctx<'_, P> {
     pub(crate) fn may_lose_power(&self) -> bool {
         let setup = &self.core.setup;
         let cuts_power = |action: &FaultAction| matches!(action, FaultAction::Crash { disk, .. } if *disk != CrashMode::KeepCache);
-        setup.options().chaos.is_some() || setup.rules.iter().any(|rule| cuts_power(&rule.what))
+        setup.chaos.is_some() || setup.rules.iter().any(|rule| cuts_power(&rule.what))
     }
 
     /// Adds the event that the node closes its storage engine.
@@ -201,7 +201,7 @@ impl<P: Protocol> Ctx<'_, P> {
         let now = self.core.now();
         let is_full = self.core.storage(self.me).device().full_until(now).is_some();
         let mut free_blocks = 0;
-        if is_full && self.core.setup.options().crash_model.rules.is_real() {
+        if is_full && self.core.setup.crash_model.rules.is_real() {
             let draw = |random| below(random, FREE_BLOCKS_BOUND);
             free_blocks =
                 self.draw_choice("free blocks", Topic::NONE, ChoiceKind::Free, draw) as u32;

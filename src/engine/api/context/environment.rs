@@ -94,7 +94,7 @@ impl<P: Protocol> Ctx<'_, P> {
 
     /// Returns whether the run's version of the models has this correction.
     pub(crate) fn has(&mut self, correction: Correction) -> bool {
-        self.core().setup.options().version.has(correction)
+        self.core().setup.version.has(correction)
     }
 
     pub(crate) fn is_model_checked(&mut self) -> bool {
@@ -112,7 +112,7 @@ impl<P: Protocol> Ctx<'_, P> {
 
     /// Tells aimed chaos of a lease whose lifetime only a run shows.
     pub(crate) fn note_expiry(&mut self, lifetime: Duration) {
-        self.core().observer.counters_mut().record_mut().expiries.push(lifetime);
+        self.core().observer.record.expiries.push(lifetime);
     }
 
     /// Returns the state of a node's process. The model checker treats every node as running.

@@ -12,7 +12,7 @@ use std::{any::Any, panic::RefUnwindSafe};
 impl<P: Protocol> Ctx<'_, P> {
     /// Returns the order of work that the run must follow, in the protocol's own terms.
     pub(crate) fn schedule(&self) -> &Attachment {
-        &self.core.setup.options().schedule
+        &self.core.setup.schedule
     }
 
     #[inline]

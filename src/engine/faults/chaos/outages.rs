@@ -202,7 +202,7 @@ impl Core {
     /// Draws the outages of this seed, from now on, if the scenario has chaos. Fails with the end of
     /// their window if that has passed.
     pub(in crate::engine) fn schedule_outages(&mut self) -> Result<(), Time> {
-        let Some(chaos) = self.setup.options().chaos.clone() else { return Ok(()) };
+        let Some(chaos) = self.setup.chaos.clone() else { return Ok(()) };
         if chaos.profile.until <= self.now() {
             return Err(chaos.profile.until);
         }

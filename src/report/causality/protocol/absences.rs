@@ -44,7 +44,7 @@ impl ProtocolGraph<'_> {
         let mut uncertain = Set::new();
         for send in self.run.entries.iter().filter(|entry| entry.kind == TraceKind::Send) {
             let hop = (send.who, send.peer, send.label);
-            let Some(fields) = self.run.details().fields(send.event) else { continue };
+            let Some(fields) = self.run.details.fields(send.event) else { continue };
             if fields.is_full() {
                 uncertain.insert(hop);
             }
@@ -75,7 +75,7 @@ impl ProtocolGraph<'_> {
 
     /// Returns a message whose effect a crash has undone, and that its sender has not repeated since.
     pub(super) fn unrepeated_message(&self) -> Option<Unsent> {
-        let details = self.run.details();
+        let details = &self.run.details;
         self.faults.lasting().find_map(|(_, crash)| {
             let lost = details.lost_in(crash.entry.event);
             let record = lost.iter().find(|it| self.concerns(self.turns.subjects(it.written)))?;

@@ -320,7 +320,7 @@ impl<'a> ProtocolGraph<'a> {
     /// the next poll if no poll found the change.
     fn notes_on_key(&self, change: &Statement<'_>) -> Vec<Edge> {
         let Some(key) = subjects::changed_key(change.fact) else { return Vec::new() };
-        let notes = &self.run.record().work;
+        let notes = &self.run.record.work;
         let mut remarks = Vec::new();
         let mut polls = Vec::new();
         for (index, note) in notes.iter().enumerate() {

@@ -83,7 +83,7 @@ impl<'a> ProtocolGraph<'a> {
     /// Returns whether the handler of a message has stored something, or reported a fact or a decision.
     pub(crate) fn has_effect(&self, receipt: &TraceEntry) -> bool {
         !self.turns.steps(receipt.event).is_empty()
-            || !self.run.details().changed_by(receipt.event).is_empty()
+            || !self.run.details.changed_by(receipt.event).is_empty()
     }
 
     fn involvement(&self) -> Involvement {
@@ -198,7 +198,7 @@ impl<'a> ProtocolGraph<'a> {
                 && faults
                     .iter()
                     .all(|(_, near)| discriminant(&near.kind) != discriminant(&fault.kind))
-                && rules.insert(self.run.details().fault_rule(fault.entry.event))
+                && rules.insert(self.run.details.fault_rule(fault.entry.event))
         });
         further.truncate(FURTHER_FAULTS_MAX);
         let nearest = faults.into_iter().map(|(vertex, _)| EdgeKind::SharedState.to(vertex));
@@ -253,7 +253,7 @@ impl<'a> ProtocolGraph<'a> {
         let inputs = self.sliced.into_iter().flat_map(|sliced| &sliced.turns);
         let needed: Set<Subject> =
             inputs.flat_map(|input| self.turns.subjects(*input)).copied().collect();
-        let all = self.run.details().lost_in(crash);
+        let all = self.run.details.lost_in(crash);
         let mut lost = all.to_vec();
         lost.retain(|record| {
             let subjects = self.turns.subjects(record.written);
@@ -276,7 +276,7 @@ impl<'a> ProtocolGraph<'a> {
 
     fn has_lost_own_record(&self) -> bool {
         let crashes = self.faults.lasting().map(|(_, fault)| fault.entry.event);
-        let mut lost = crashes.flat_map(|crash| self.run.details().lost_in(crash));
+        let mut lost = crashes.flat_map(|crash| self.run.details.lost_in(crash));
         lost.any(|record| self.concerns(self.turns.subjects(record.written)))
     }
 
@@ -299,7 +299,7 @@ impl<'a> ProtocolGraph<'a> {
 
         // A checkpoint has the effect of the earlier records, but need not repeat their facts.
         let is_checkpointed =
-            self.entries_until(record, crash).any(|it| self.run.details().is_checkpoint(it.event));
+            self.entries_until(record, crash).any(|it| self.run.details.is_checkpoint(it.event));
         let is_at_risk = match is_checkpointed {
             true => self.wipes_disk(crash),
             false => !self.is_synced_before(record, crash) || self.may_lose_synced_data(crash),
@@ -314,7 +314,7 @@ impl<'a> ProtocolGraph<'a> {
 
     pub(crate) fn is_synced_before(&self, record: &TraceEntry, crash: &Fault<'_>) -> bool {
         self.entries_until(record, crash)
-            .any(|it| it.kind == TraceKind::Durable || self.run.details().is_checkpoint(it.event))
+            .any(|it| it.kind == TraceKind::Durable || self.run.details.is_checkpoint(it.event))
     }
 
     /// Returns the entries of a node from one of its records to its crash.
@@ -333,7 +333,7 @@ impl<'a> ProtocolGraph<'a> {
         let input = self.turns.input(event)?;
         let mut later = self.faults.at(NodeId(input.who.0), input.at..=self.horizon);
         let (vertex, crash) = later.find(|(_, it)| it.is_crash() && event < it.entry.event)?;
-        let mut lost = self.run.details().lost_in(crash.entry.event).iter();
+        let mut lost = self.run.details.lost_in(crash.entry.event).iter();
         lost.any(|record| self.turns.input(record.written) == Some(input))
             .then(|| EdgeKind::InterruptedBy.to(vertex))
     }

@@ -60,7 +60,7 @@ impl ProtocolGraph<'_> {
     /// If a step is a remark in the turn of a timer, returns the last loss on that timer's subjects.
     pub(super) fn loss_behind_timeout(&self, step: Vertex) -> Option<Vertex> {
         let Vertex::Note(index) = step else { return None };
-        let input = self.turns.input(self.run.record().work[index].event);
+        let input = self.turns.input(self.run.record.work[index].event);
         let timer = input.filter(|input| input.kind == TraceKind::Timer)?;
         let setter = self.run.entry(timer.cause)?;
         let subjects = self.turns.subjects(timer.event);

@@ -63,7 +63,7 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     pub(super) fn changed_fields(&self, input: &TraceEntry) -> Vec<&'a str> {
-        let changes = self.run.details().changed_by(input.event);
+        let changes = self.run.details.changed_by(input.event);
         changes.iter().map(|change| change.field.as_str()).collect()
     }
 

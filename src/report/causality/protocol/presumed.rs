@@ -64,11 +64,7 @@ impl ProtocolGraph<'_> {
                 && self.turns.subjects(entry.event).is_empty()
         })?;
         // A caption would hide its fields.
-        self.run
-            .details()
-            .caption(receipt.event)
-            .is_none()
-            .then_some(Vertex::Message(receipt.event))
+        self.run.details.caption(receipt.event).is_none().then_some(Vertex::Message(receipt.event))
     }
 
     /// Returns the record that the turn of a skip has synced next, unless a fact tells it. It is often

@@ -333,7 +333,7 @@ impl<'g> Request<'g> {
         let is_follow_up = |node: NodeId, at: Time| {
             period.contains(&at) && !(fault.is_crash() && fault.nodes.contains(&node))
         };
-        let remark = self.graph.run.record().work.iter().position(|note| {
+        let remark = self.graph.run.record.work.iter().position(|note| {
             matches!(note.work, Work::Remark { key: None, .. }) && is_follow_up(note.node, note.at)
         });
         let start = self.graph.turns.statements.iter().find(|it| {

@@ -104,7 +104,7 @@ impl ProtocolGraph<'_> {
         let first_cited_at = self.witness.citations.iter().map(|citation| citation.at).min();
         let mut known = Set::new();
         let mut indexes = Vec::new();
-        for (index, note) in self.run.record().work.iter().enumerate().rev() {
+        for (index, note) in self.run.record.work.iter().enumerate().rev() {
             let Work::Remark { text, expired: Some(expired), .. } = &note.work else { continue };
             let subject = subject_of(*expired);
             if self.horizon < note.at || subject.is_some_and(|it| !self.subjects.contains(&it)) {
@@ -124,7 +124,7 @@ impl ProtocolGraph<'_> {
     /// Returns whether a note is the expiry of another subject's state, in a turn that matters for the
     /// witness's own. One sweep or insert may remove many entries.
     pub(crate) fn is_incidental_expiry(&self, index: usize) -> bool {
-        let notes = &self.run.record().work;
+        let notes = &self.run.record.work;
         let is_own = |note: &WorkNote| {
             let Work::Remark { expired, .. } = note.work else { return None };
             Some(self.subjects.contains(&subject_of(expired?)?))
@@ -155,7 +155,7 @@ impl ProtocolGraph<'_> {
     fn remarks(&self) -> Vec<Edge> {
         let mut general = Set::new();
         let mut edges = Vec::new();
-        for (index, note) in self.run.record().work.iter().enumerate().rev() {
+        for (index, note) in self.run.record.work.iter().enumerate().rev() {
             let Work::Remark { text, key, expired } = &note.work else { continue };
             let remark = (note.node, text);
             // Only for a witness without a subject may the expiry of any state matter.

@@ -33,7 +33,7 @@ impl<'a> ProtocolGraph<'a> {
     /// Returns whether the states explain the violation, because no fact about its subjects does.
     pub(crate) fn follows_states(&self) -> bool {
         let has_facts = self.own_statements().any(|it| self.concerns(&it.subjects));
-        self.run.details().changes.is_some() && (self.is_invariant || !has_facts)
+        self.run.details.changes.is_some() && (self.is_invariant || !has_facts)
     }
 
     pub(super) fn state_slice(&self) -> Slice {
@@ -118,7 +118,7 @@ impl<'a> ProtocolGraph<'a> {
         let vertex = entry.filter(|_| self.is_invariant).and_then(|entry| match entry.kind {
             TraceKind::Crash => Some(self.faults.crash_before(NodeId(entry.who.0), entry.event)?.0),
             TraceKind::Invoke | TraceKind::End => {
-                let op = self.run.details().operation(entry.event)?;
+                let op = self.run.details.operation(entry.event)?;
                 self.run.history.iter().position(|call| call.op == op).map(Vertex::Call)
             }
             _ => self.turn_of(entry.event),
@@ -173,7 +173,7 @@ impl<'a> ProtocolGraph<'a> {
 
         // What a handler that has panicked was about to change is unknown.
         let has_panicked = self.last_input == Some(input.event);
-        let own = self.run.details().changed_by(input.event);
+        let own = self.run.details.changed_by(input.event);
         for (field, change) in self.last_changes(node, input.event) {
             let is_recent = self.is_recent(node, change.input, input.event);
             let kind = match (has_panicked || own.iter().any(|it| it.affects(field)), is_cited) {
@@ -214,7 +214,7 @@ impl<'a> ProtocolGraph<'a> {
             return Vec::new();
         };
         let mut edges = vec![EdgeKind::InterruptedBy.to(vertex)];
-        let details = self.run.details();
+        let details = &self.run.details;
         let mut interrupted = details.changes.iter().flat_map(|changes| &changes.interrupted);
         if interrupted.any(|cause| *cause == crash.entry.cause) {
             edges.extend(self.turn_of(crash.entry.cause).map(|turn| EdgeKind::RemovedBy.to(turn)));
@@ -237,7 +237,7 @@ impl<'a> ProtocolGraph<'a> {
     fn restart_before(&self, node: NodeId, event: EventId) -> Option<Edge> {
         let (_, crash) = self.faults.crash_before(node, event)?;
         let boot = self.restart_after(crash.entry).filter(|boot| boot.event < event)?;
-        let details = self.run.details();
+        let details = &self.run.details;
         let last_changes = self.last_changes(node, event);
         let is_still_felt = last_changes.iter().any(|(_, change)| change.input == boot.event);
         let kind = if is_still_felt || !details.lost_in(crash.entry.event).is_empty() {
@@ -266,7 +266,7 @@ impl<'a> ProtocolGraph<'a> {
         node: NodeId,
         event: EventId,
     ) -> impl Iterator<Item = &'a StateChange> {
-        let changes = self.run.details().state_changes();
+        let changes = self.run.details.state_changes();
         let earlier = &changes[..changes.partition_point(|change| change.input < event)];
         let is_turn =
             |change: &StateChange| self.turn_of(change.input) == Some(Vertex::Turn(change.input));

@@ -48,7 +48,7 @@ impl ProtocolGraph<'_> {
         let own = subjects::Subject::Request(write.op.0.into());
         slice.vertices.keys().any(|vertex| {
             let Vertex::Note(index) = *vertex else { return false };
-            let note = &self.run.record().work[index];
+            let note = &self.run.record.work[index];
             write.ending.is_some_and(|(at, _)| note.at <= at)
                 && self.turns.subjects(note.event).contains(&own)
         })

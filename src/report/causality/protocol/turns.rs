@@ -122,7 +122,7 @@ impl<'a> Turns<'a> {
         let mut is_resumed = Vec::new();
         self.subjects.clear();
         for entry in &self.run.entries {
-            let fields = self.run.details().fields(entry.event);
+            let fields = self.run.details.fields(entry.event);
             let mut own = match fields {
                 Some(fields) => subjects::of_payload(fields),
                 None => Vec::from_iter(
@@ -199,7 +199,7 @@ impl<'a> Turns<'a> {
     fn index_steps(&mut self) {
         let facts = self.statements.iter().filter(|statement| statement.is_progress);
         let facts = facts.filter_map(|it| Some((it.entry?.event, Vertex::Fact(it.signal))));
-        let notes = self.run.record().work.iter().enumerate();
+        let notes = self.run.record.work.iter().enumerate();
         let notes = notes.map(|(index, note)| (note.event, Vertex::Note(index)));
 
         let forced = self.run.entries.iter().filter(|entry| entry.kind == TraceKind::Force);

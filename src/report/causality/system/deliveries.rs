@@ -27,7 +27,7 @@ pub(crate) struct Deliveries<'a> {
 impl<'a> Deliveries<'a> {
     pub(super) fn of(run: &'a Run) -> Self {
         let mut deliveries = Self::default();
-        for note in &run.record().work {
+        for note in &run.record.work {
             match note.work {
                 Work::Fetched { delivery, is_delayed } => {
                     deliveries.fetched.insert(delivery, (note, is_delayed));

@@ -221,7 +221,7 @@ pub(crate) fn of(run: &Run) -> Vec<Execution<'_>> {
     let code = &run.catalog.blueprint().expect("the run is of a system").code;
     // The execution and the action of each call. The statements of a session share a call.
     let mut calls = BTreeMap::<_, (usize, usize)>::new();
-    for note in &run.record().work {
+    for note in &run.record.work {
         let node = note.node;
         match note.work {
             Work::Started { task, name, input, ref fields } => {

@@ -92,7 +92,7 @@ fn key_accesses(
     for &index in racers {
         let others: Vec<Place> = all.iter().copied().filter(|it| it.execution != index).collect();
         for hold in holds(activity.run, &activity.executions[index]) {
-            let held_at = activity.run.record().work[hold].at;
+            let held_at = activity.run.record.work[hold].at;
             keys.extend(conflict_before(activity, index, held_at, &others).into_iter().flatten());
         }
         keys.extend(crossing_reads(activity, index, racers));
@@ -205,7 +205,7 @@ fn holds(run: &Run, execution: &Execution<'_>) -> impl Iterator<Item = usize> {
 /// Returns the places at which an execution could be held, with the indexes of their notes.
 fn points(run: &Run, execution: &Execution<'_>) -> impl Iterator<Item = (usize, HoldPoint)> {
     let own = (execution.node, execution.task());
-    run.record().work.iter().enumerate().filter_map(move |(index, note)| match note.work {
+    run.record.work.iter().enumerate().filter_map(move |(index, note)| match note.work {
         Work::Passed(point) if (note.node, point.task) == own => Some((index, point)),
         _ => None,
     })

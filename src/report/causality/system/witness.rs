@@ -37,7 +37,7 @@ const LAST_CHANGES_MAX: usize = 2;
 
 /// Returns the note of the exception that ended a run of a system, if any.
 pub(crate) fn raised(run: &Run) -> Option<&WorkNote> {
-    let last = run.record().work.last().filter(|_| run.catalog.is_system())?;
+    let last = run.record.work.last().filter(|_| run.catalog.is_system())?;
     matches!(last.work, Work::Raised { .. }).then_some(last)
 }
 
@@ -67,7 +67,7 @@ impl SystemGraph<'_> {
         let citations = self.citations.iter().enumerate().rev();
         let cited =
             citations.map(|(index, it)| it.call.map_or(Vertex::Citation(index), Vertex::Call));
-        let exception = raised(run).map(|_| Vertex::Note(run.record().work.len() - 1));
+        let exception = raised(run).map(|_| Vertex::Note(run.record.work.len() - 1));
 
         let mut edges: Vec<Edge> =
             cited.chain(exception).map(|it| EdgeKind::Cited.to(it)).collect();
@@ -310,7 +310,7 @@ impl SystemGraph<'_> {
 
     /// Returns a view's last remarks about a cited value, the latest first.
     fn last_remarks(&self, view: NodeId) -> impl Iterator<Item = Vertex> {
-        let notes = self.activity.run.record().work.iter().enumerate().rev();
+        let notes = self.activity.run.record.work.iter().enumerate().rev();
         let remarks = notes.filter(move |(_, note)| match note.work {
             Work::Remark { key: Some(key), .. } if note.node == view => {
                 self.cited_data().any(|(_, value)| *value == key.into())
@@ -322,7 +322,7 @@ impl SystemGraph<'_> {
 
     /// Returns the expiries at a cited node between its citations, if their key is a cited value.
     pub(super) fn expiries(&self) -> impl Iterator<Item = Edge> {
-        let notes = self.activity.run.record().work.iter().enumerate();
+        let notes = self.activity.run.record.work.iter().enumerate();
         notes.filter_map(|(index, note)| {
             let Work::Remark { key, expired: Some(_), .. } = note.work else { return None };
             let citations = self.citations.iter().map(|cited| cited.citation);

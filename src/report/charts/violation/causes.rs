@@ -69,7 +69,7 @@ fn quorum<'r>(
     let since_call = &run.entries[run.entries.partition_point(|it| it.event < call.invoked)..];
     let is_reply = |it: &TraceEntry| {
         (it.kind, it.who, it.label) == (last.kind, last.who, last.label)
-            && run.details().fields(it.event).is_some_and(|own| own.operation() == Some(call.op))
+            && run.details.fields(it.event).is_some_and(|own| own.operation() == Some(call.op))
     };
     let mut replies = Table::new();
     for entry in since_call.iter().take_while(|it| it.event <= last.event) {
@@ -82,7 +82,7 @@ fn quorum<'r>(
 
 /// Lists the sibling values in a replica's reply.
 fn values(run: &Run, reply: &TraceEntry) -> String {
-    let fields = run.details().fields(reply.event);
+    let fields = run.details.fields(reply.event);
     let numbers = fields.iter().flat_map(|fields| fields.numbers("value"));
     let values: Vec<String> = numbers.map(|value| value.to_string()).collect();
     if values.is_empty() { "no value".to_owned() } else { values.join(" and ") }

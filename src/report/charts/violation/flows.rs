@@ -152,7 +152,7 @@ impl Flow {
 /// Marks the last delivered message that names a flow, such as an event that has no subscriber.
 fn last_message(run: &Run, field: &str, op: i64) -> Option<Item> {
     let is_about = |it: &&TraceEntry| {
-        let fields = run.details().fields(it.event).filter(|_| it.kind == TraceKind::Deliver);
+        let fields = run.details.fields(it.event).filter(|_| it.kind == TraceKind::Deliver);
         fields.is_some_and(|fields| fields.numbers(field).any(|number| number == op))
     };
     let entry = run.entries.iter().rfind(is_about)?;

@@ -73,7 +73,7 @@ pub(super) fn add(scene: &mut Scene, run: &Run, ops: &Set<i64>) {
 fn message<'a>(run: &'a Run, entry: &TraceEntry) -> Option<(&'a str, i64, u64)> {
     let is_between_nodes = usize::from(entry.who.0.max(entry.peer.0)) < run.catalog.nodes.len();
     let name = run.catalog.messages.names().get(usize::from(entry.label))?;
-    let fields = run.details().fields(entry.event).filter(|_| is_between_nodes)?;
+    let fields = run.details.fields(entry.event).filter(|_| is_between_nodes)?;
     // A transaction has its token in `number`.
     let token = fields.numbers("token").chain(fields.numbers("number")).next()?;
     Some((name, fields.operation()?.0.into(), token as u64))

@@ -29,7 +29,7 @@ impl<'a> Teller<'a> {
     /// Returns the steps, and the last crash among them that has lost a write of the story's values.
     pub(super) fn fault_steps(&self, unneeded: &[usize]) -> (Vec<Placed>, Option<EventId>) {
         let is_needed = |fault: &&Fault<'_>| {
-            let rule = self.run.details().fault_rule(fault.entry.event);
+            let rule = self.run.details.fault_rule(fault.entry.event);
             fault.entry.event <= self.horizon
                 && rule.is_none_or(|rule| !unneeded.contains(&rule.into()))
         };
@@ -77,7 +77,7 @@ impl<'a> Teller<'a> {
 
     /// Returns the calls that a crash has interrupted.
     fn unfinished_at(&self, fault: &Fault<'_>) -> &'a [UnfinishedCall] {
-        let notes = &self.run.details().host_notes;
+        let notes = &self.run.details.host_notes;
         let later = &notes[notes.partition_point(|note| note.after < fault.entry.event)..];
         for note in later.iter().take_while(|note| fault.is_crash() && note.at == fault.entry.at) {
             if let HostActivity::Crashed { unfinished } = &note.activity
@@ -91,7 +91,7 @@ impl<'a> Teller<'a> {
 
     /// Lists the writes of the story's values that a crash has not kept whole.
     fn lost_values(&self, crash: &Fault<'_>) -> Vec<String> {
-        let Some(outcome) = self.run.details().file_crash(crash.entry.event) else {
+        let Some(outcome) = self.run.details.file_crash(crash.entry.event) else {
             return Vec::new();
         };
         let mut losses = Vec::new();
@@ -138,7 +138,7 @@ impl<'a> Teller<'a> {
     /// matters if the server then fails, as on a header without its entries.
     fn disk_step(&self, crash: &Fault<'_>) -> Option<Step> {
         let entry = crash.entry;
-        let outcome = self.run.details().file_crash(entry.event)?;
+        let outcome = self.run.details.file_crash(entry.event)?;
         if !outcome.has_loss() && (outcome.changes.is_empty() || !self.has_failed(entry.who)) {
             return None;
         }

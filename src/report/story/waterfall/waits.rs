@@ -36,7 +36,7 @@ struct Wait<'a> {
 
 /// Returns a cycle of waits and whether the story tells one of them, preferring a cycle that it does.
 pub(in crate::report) fn lock_cycle(run: &Run, steps: &[Step]) -> Option<(Vec<Waiter>, bool)> {
-    run.record().work.iter().find(|note| matches!(note.work, Work::Blocked { .. }))?;
+    run.record.work.iter().find(|note| matches!(note.work, Work::Blocked { .. }))?;
     let executions = executions::of(run);
     let all = (0..executions.len()).flat_map(|index| waits(&executions, index));
     let cycles = all.filter_map(|wait| cycle_closed_by(&executions, wait));

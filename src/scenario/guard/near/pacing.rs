@@ -16,7 +16,7 @@ use crate::{
             OperationRng, Spacing, Workload,
             gaps::{GapLimits, SentRequest},
         },
-        sim::options::ClosedLoop,
+        sim::setup::ClosedLoop,
     },
     scenario::prelude::*,
 };

@@ -152,7 +152,7 @@ impl NearRun<'_> {
     fn move_requests_and_faults(&self, setup: &mut RunSetup) {
         let mut pacer = RequestPacer::new(&*self.original.workload, &*setup.workload);
         let moves_requests = self.original.workload.listed().is_empty();
-        let own_end = setup.options().final_check_at.and(setup.heal_at).unwrap_or(setup.end);
+        let own_end = setup.final_check_at.and(setup.heal_at).unwrap_or(setup.end);
         let faults_end = self.original.heal_at.unwrap_or(own_end).min(own_end);
         let requests_end = faults_end.min(self.original.until);
 
@@ -176,7 +176,7 @@ impl NearRun<'_> {
             };
             (previous, previous_moved) = (at, moved);
         }
-        setup.options_mut().request_times = pacer.into_times();
+        setup.request_times = pacer.into_times();
     }
 
     fn vary_faults(&self, setup: &mut RunSetup) {
@@ -197,7 +197,7 @@ impl NearRun<'_> {
                 *lengths = self.vary_length(decision, lengths, &range);
             }
         }
-        setup.options_mut().budgeted_rules = budgeted;
+        setup.budgeted_rules = budgeted;
     }
 
     /// Moves a trigger within its series of events. The first event of a kind is seldom one of a series.
@@ -297,7 +297,7 @@ impl NearRun<'_> {
             setup.weather = LatencyModel::Measured;
         }
         if noise == Noise::Everything {
-            if self.original.options().chaos.is_none() {
+            if self.original.chaos.is_none() {
                 setup.script.otherwise = ScriptFallback::Drawn;
             }
             return;

@@ -71,7 +71,7 @@ pub enum PathEvent {
     Link,
 }
 
-/// The parts of a step that [`PathAction`] has no field for.
+/// The parts of a [`PathAction`] that most models never set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ActionDetails {
     /// The node that takes the step, or sent the response if the model knows that.

@@ -169,9 +169,7 @@ impl Confirmer<'_> {
         (change, plan): (&Change, &Plan),
         fix: &mut FixValidation,
     ) {
-        if plan.setup.options().chaos.is_some()
-            || plan.setup.script.otherwise == ScriptFallback::Calm
-        {
+        if plan.setup.chaos.is_some() || plan.setup.script.otherwise == ScriptFallback::Calm {
             return;
         }
         let flag: [Override; 1] = [(chaos::FLAG.to_owned(), String::new())];

@@ -184,7 +184,7 @@ impl<'g> HitFinder<'g> {
             _ => None,
         });
         let truncated = crashes().find_map(|(vertex, crash)| {
-            match self.graph.run.record().work[self.note_after(crash)?].work {
+            match self.graph.run.record.work[self.note_after(crash)?].work {
                 Work::Replayed { last, truncated: Some(_), .. } => Some((vertex, crash, last + 1)),
                 _ => None,
             }
@@ -234,7 +234,7 @@ impl<'g> HitFinder<'g> {
 
     /// Returns the index of the note that a crashed node has taken in its recovery.
     pub(super) fn note_after(&self, crash: &Fault<'_>) -> Option<usize> {
-        let notes = &self.graph.run.record().work;
+        let notes = &self.graph.run.record.work;
         let first = notes.partition_point(|note| note.at < crash.until);
         let mut at_restart = notes[first..].iter().take_while(|note| note.at == crash.until);
         let is_own = |note: &WorkNote| crash.nodes == [note.node] && crash.entry.event < note.event;
@@ -242,7 +242,7 @@ impl<'g> HitFinder<'g> {
     }
 
     fn is_in_checkpoint(&self, fault: &Fault<'_>, work: &RequestWork<'_>) -> bool {
-        let note = self.note_after(fault).map(|index| &self.graph.run.record().work[index].work);
+        let note = self.note_after(fault).map(|index| &self.graph.run.record.work[index].work);
         let Some(&Work::Replayed { checkpoint, .. }) = note else { return false };
         work.progress().any(|it| matches!(it.fact, Fact::Logged { lsn, .. } if lsn <= checkpoint))
     }

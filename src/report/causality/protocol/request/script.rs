@@ -26,9 +26,7 @@ const FAULTS_MAX: u64 = 3;
 /// Returns whether a run has so few scripted requests and injected faults that its story has them all.
 pub(crate) fn is_short_script(run: &Run) -> bool {
     let injections: u64 = run.rules.iter().map(|rule| rule.counts.fired).sum();
-    0 < run.details().listed_requests
-        && run.history.len() <= REQUESTS_MAX
-        && injections <= FAULTS_MAX
+    0 < run.details.listed_requests && run.history.len() <= REQUESTS_MAX && injections <= FAULTS_MAX
 }
 
 /// The steps of a short script.
