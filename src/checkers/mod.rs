@@ -246,7 +246,6 @@ pub struct EndOfRun<'a> {
 
 /// The result of checking one property.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CheckResult {
     /// The property name, `checker` or `checker.clause`, as used in scenarios and reports.
     pub property: &'static str,
@@ -256,33 +255,39 @@ pub struct CheckResult {
     pub exercised: u64,
     /// A short summary of the observations, such as the number of transactions checked.
     pub note: String,
+    pub(crate) failure_kind: Option<String>,
 }
-
-/// Separates the kind of violation from the rest of a result's note. It is stored there because
-/// adding a field to `CheckResult` would break the public API.
-const FAILURE_KIND: &str = "; failure kind: ";
 
 impl CheckResult {
     /// Creates a result with any verdict. [`check_result`] derives the usual ones.
     pub fn new(property: &'static str, verdict: Verdict, exercised: u64, note: String) -> Self {
-        Self { property, verdict, exercised, note }
+        Self { property, verdict, exercised, note, failure_kind: None }
     }
 
-    /// Records which of the property's kinds of violation occurred, at the end of the note.
+    /// Records which of the property's kinds of violation occurred.
     ///
     /// The kind decides the fingerprint, so it must not vary between seeds or be renamed later.
     #[must_use]
     pub fn with_failure_kind(mut self, kind: &str) -> Self {
         if matches!(self.verdict, Verdict::Violated(_)) {
-            self.note += FAILURE_KIND;
-            self.note += kind;
+            self.failure_kind = Some(kind.to_owned());
         }
         self
     }
 
-    /// Returns the kind recorded by [`Self::with_failure_kind`].
+    /// Returns the kind of a violation, if [`Self::with_failure_kind`] has recorded one.
     pub fn failure_kind(&self) -> Option<&str> {
-        self.note.rsplit_once(FAILURE_KIND).map(|(_, kind)| kind)
+        self.failure_kind.as_deref().filter(|_| matches!(self.verdict, Verdict::Violated(_)))
+    }
+
+    /// Returns what reports print beside the verdict: the reason for an unknown one, and otherwise
+    /// the note with any failure kind.
+    pub(crate) fn remark(&self) -> String {
+        match (&self.verdict, self.failure_kind()) {
+            (Verdict::Unknown(reason), _) => reason.clone(),
+            (_, Some(kind)) => format!("{}; failure kind: {kind}", self.note),
+            (_, None) => self.note.clone(),
+        }
     }
 }
 

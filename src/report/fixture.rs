@@ -415,12 +415,8 @@ impl TestScenario {
 fn sample_check_results(run: &Run) -> Vec<CheckResult> {
     let voted = |signal: &&Signal| matches!(signal.what, Said::Stated(_, Fact::Voted(..)));
     let crashed = |signal: &&Signal| matches!(signal.what, Said::Crashed(_));
-    let holds = |property, note: &str| CheckResult {
-        property,
-        verdict: Verdict::Holds,
-        exercised: 1,
-        note: note.to_owned(),
-    };
+    let holds =
+        |property, note: &str| CheckResult::new(property, Verdict::Holds, 1, note.to_owned());
     let mut results = vec![holds("atomicity", "1 transaction decided, all agree")];
     if let (Some(vote), Some(crash)) =
         (run.signals.iter().find(voted), run.signals.iter().find(crashed))
@@ -436,15 +432,15 @@ fn sample_check_results(run: &Run) -> Vec<CheckResult> {
             vec![cite(vote, 1, "voted yes on t1"), cite(crash, 0, "crashed before deciding")];
         let verdict = Verdict::Violated(Witness { sentence: message, citations });
         let note = String::new();
-        results.push(CheckResult { property: "no_blocking", verdict, exercised: 3, note });
+        results.push(CheckResult::new("no_blocking", verdict, 3, note));
     }
     let verdict = Verdict::NotExercised;
-    results.push(CheckResult {
-        property: "durability",
+    results.push(CheckResult::new(
+        "durability",
         verdict,
-        exercised: 0,
-        note: "no acknowledged transaction met a crash".to_owned(),
-    });
+        0,
+        "no acknowledged transaction met a crash".to_owned(),
+    ));
     results
 }
 

@@ -100,7 +100,7 @@ struct CheckJson<'a> {
     name: &'a str,
     verdict: &'static str,
     exercised: u64,
-    note: &'a str,
+    note: String,
     witness: Option<WitnessJson<'a>>,
 }
 
@@ -207,11 +207,11 @@ fn run_json<'a>(
 }
 
 fn check_json<'a>(run: &'a Run, result: &'a CheckResult) -> CheckJson<'a> {
-    let (witness, note) = match &result.verdict {
-        Verdict::Violated(witness) => (Some(witness), &result.note),
-        Verdict::Unknown(reason) => (None, reason),
-        Verdict::Holds | Verdict::NotExercised => (None, &result.note),
+    let witness = match &result.verdict {
+        Verdict::Violated(witness) => Some(witness),
+        _ => None,
     };
+    let note = result.remark();
     let witness = witness.map(|witness| {
         let cite = |citation: &'a crate::checkers::Citation| CitationJson {
             event: citation.event,

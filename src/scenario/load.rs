@@ -42,7 +42,6 @@ use crate::{
             diagnostic::Severity,
             plural::plural,
             source::PathError,
-            suggestion,
         },
     },
     checkers::{
@@ -142,10 +141,6 @@ fn is_removal(path: &str, value: &str) -> bool {
 /// # Errors
 /// Returns all errors in the scenario.
 pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan, LoadError> {
-    suggestion::remember(|| load_text(registry, name, edited))
-}
-
-fn load_text(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan, LoadError> {
     crate::engine::sim::progress::name_scenario(name);
     let text = &edited.text;
     let fail = |mut errors: Vec<Diagnostic>| {

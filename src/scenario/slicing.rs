@@ -178,7 +178,7 @@ impl Run {
         if IS_DISABLED.get().is_some() {
             return Err(Unsliced::Disabled);
         }
-        let slicer = self.details().slicer.get::<AssertUnwindSafe<Slicer>>();
+        let slicer = self.details.slicer.get::<AssertUnwindSafe<Slicer>>();
         let slicer = slicer.filter(|_| !cfg!(playground_module)).ok_or(Unsliced::NoReplay)?;
         let violation = slicer.violations.iter().find(|it| it.property == property);
         let violation = violation.ok_or(Unsliced::NoReplay)?;

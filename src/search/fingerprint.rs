@@ -208,12 +208,7 @@ mod tests {
 
     #[test]
     fn only_a_violation_has_a_fingerprint() {
-        let mut judgement = CheckResult {
-            property: "no_blocking",
-            verdict: Verdict::Holds,
-            exercised: 1,
-            note: String::new(),
-        };
+        let mut judgement = CheckResult::new("no_blocking", Verdict::Holds, 1, String::new());
         assert_eq!(Fingerprint::of(&judgement, &catalog()), None);
         judgement.verdict = Verdict::Violated(Witness::default());
         assert!(Fingerprint::of(&judgement, &catalog()).is_some());

@@ -3,7 +3,7 @@
 //! ```text
 //!   entry.text · witness.sentence · citation.says · result.note ──▶ shown, wrapped, compared
 //!   diagnostic.message · diagnostic.help                        ──▶ the same
-//!   run.details() · run.finding(property) · its suggestions     ──▶ everything else
+//!   run.details · run.finding(property) · its suggestions     ──▶ everything else
 //! ```
 //!
 //! Limits: a file that names none of the types of a run's texts is checked only for calls directly on
@@ -46,8 +46,6 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "effect_version",
         "takes an event's name apart at its dot",
     ),
-    ("checkers/history/parse/facts/verdicts", "withdraw", "a released result has only its note"),
-    ("checkers/mod", "failure_kind", "a released result has only its note"),
     ("checkers/rules/commits", "add_keyed_row", "takes an event's name apart at its dot"),
     ("checkers/rules/parse", "reference", "reads a user's rule"),
     ("checkers/rules/query", "mentions", "reads a user's SQL"),
@@ -84,7 +82,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
 
 #[test]
 fn production_code_does_not_parse_its_own_formatted_output() {
-    let rule = "read `run.details()`, `run.finding(…)` or a suggestion instead of the text";
+    let rule = "read `run.details`, `run.finding(…)` or a suggestion instead of the text";
     enforce(rule, &src(), |source, broken| broken.extend(parsing_sites(source)));
 }
 

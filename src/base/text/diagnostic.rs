@@ -26,12 +26,11 @@ pub use self::code::Code;
 use super::{
     line_index::LineIndex,
     source::Span,
-    suggestion::{Names, Suggestion},
+    suggestion::{Names, PrintedSuggestion, Suggestion},
 };
 
 /// An error or warning in a scenario file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Debug)]
 pub struct Diagnostic {
     /// Whether this is an error or a warning.
     pub severity: Severity,
@@ -47,7 +46,23 @@ pub struct Diagnostic {
     pub secondary: Vec<Label>,
     /// Suggested fixes, one per line.
     pub help: Vec<String>,
+    pub(crate) printed: Vec<PrintedSuggestion>,
 }
+
+/// Diagnostics are equal if a user cannot tell them apart.
+impl PartialEq for Diagnostic {
+    fn eq(&self, other: &Self) -> bool {
+        self.severity == other.severity
+            && self.code == other.code
+            && self.message == other.message
+            && self.span == other.span
+            && self.label == other.label
+            && self.secondary == other.secondary
+            && self.help == other.help
+    }
+}
+
+impl Eq for Diagnostic {}
 
 /// The severity of a diagnostic, which determines whether the file is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,6 +112,7 @@ impl Diagnostic {
             label: String::new(),
             secondary: Vec::new(),
             help: Vec::new(),
+            printed: Vec::new(),
         }
     }
 
@@ -137,19 +153,19 @@ impl Diagnostic {
     /// Adds a "did you mean" hint and lists the candidates. `known` is their plural noun, such as
     /// `fields` or `nodes`.
     pub fn suggest<'a>(
-        self,
+        mut self,
         word: &str,
         known: &str,
         candidates: impl IntoIterator<Item = &'a str>,
     ) -> Self {
         let candidates: Vec<&str> = candidates.into_iter().collect();
-        let line = self.print(Suggestion::Names(Names {
+        self.add_suggestion(Suggestion::Names(Names {
             unknown: word.to_owned(),
             nearest: suggest(word, candidates.iter().copied()).map(str::to_owned),
             noun: known.to_owned(),
             known: candidates.into_iter().map(str::to_owned).collect(),
         }));
-        self.help(line)
+        self
     }
 }
 

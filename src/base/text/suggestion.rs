@@ -5,9 +5,6 @@
 //!                       └─ edits ──▶ the loader's trial · an editor's quick fix
 //! ```
 //!
-//! `Diagnostic` is a released struct that can gain no field. So while [`remember`] runs, each
-//! suggestion is kept in a table beside the diagnostics, under the line of help that it has printed.
-//!
 //! Limits: a diagnostic that is moved to another position loses its offers, whose edits would be stale.
 
 use super::{
@@ -15,7 +12,7 @@ use super::{
     source::{Field, Span, SyntaxTree, comma_after},
 };
 use crate::base::order::Order as _;
-use std::{cell::RefCell, collections::BTreeMap, fmt};
+use std::fmt;
 
 /// Replaces a part of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,29 +58,13 @@ pub(crate) enum Suggestion {
     MissingFields(Vec<String>),
 }
 
-/// A diagnostic's message, its line of help, and for an offer also its position.
-type Key = (String, String, Option<Span>);
-
-std::thread_local! {
-    static REMEMBERED: RefCell<Option<BTreeMap<Key, Suggestion>>> = const { RefCell::new(None) };
-}
-
-/// Calls `work`, during which diagnostics know their suggestions. Nested calls share one table.
-pub(crate) fn remember<T>(work: impl FnOnce() -> T) -> T {
-    /// Also frees the table after a panic.
-    struct Outermost;
-    impl Drop for Outermost {
-        fn drop(&mut self) {
-            REMEMBERED.set(None);
-        }
-    }
-
-    if REMEMBERED.with_borrow(Option::is_some) {
-        return work();
-    }
-    REMEMBERED.set(Some(BTreeMap::new()));
-    let _outermost = Outermost;
-    work()
+/// The suggestion behind a line of a diagnostic's help.
+#[derive(Clone, Debug)]
+pub(crate) struct PrintedSuggestion {
+    line: String,
+    /// The diagnostic's position at that time.
+    span: Span,
+    suggestion: Suggestion,
 }
 
 impl Fix {
@@ -201,38 +182,43 @@ impl Diagnostic {
 
     pub(crate) fn add_offers(&mut self, offers: impl IntoIterator<Item = Offer>) {
         for offer in offers {
-            let line = self.print(Suggestion::Offer(offer));
-            self.help.push(line);
+            self.add_suggestion(Suggestion::Offer(offer));
         }
     }
 
     /// Adds the help for a value that lacks these fields.
     pub(crate) fn lacking(mut self, fields: &[&str]) -> Self {
         let fields = fields.iter().copied().map(str::to_owned).collect();
-        self.help.push(self.print(Suggestion::MissingFields(fields)));
+        self.add_suggestion(Suggestion::MissingFields(fields));
         self
     }
 
-    /// Returns the line of help for a suggestion, and remembers the suggestion under it.
-    pub(super) fn print(&self, suggestion: Suggestion) -> String {
+    pub(super) fn add_suggestion(&mut self, suggestion: Suggestion) {
+        let line = self.print(suggestion);
+        self.help.push(line);
+    }
+
+    /// Keeps a suggestion, and returns its line of help.
+    fn print(&mut self, suggestion: Suggestion) -> String {
         let line = suggestion.to_string();
-        let span = matches!(suggestion, Suggestion::Offer(_)).then_some(self.span);
-        REMEMBERED.with_borrow_mut(|table| {
-            // A trial loads an edited text, whose suggestions must not replace those of the file.
-            if let Some(table) = table {
-                table.entry((self.message.clone(), line.clone(), span)).or_insert(suggestion);
-            }
-        });
+        self.printed.push(PrintedSuggestion { line: line.clone(), span: self.span, suggestion });
         line
     }
 
     /// Returns the suggestion that has printed a line of this diagnostic's help, if one has.
     pub(crate) fn suggestion_of(&self, line: &str) -> Option<Suggestion> {
-        let key = |span| (self.message.clone(), line.to_owned(), span);
-        REMEMBERED.with_borrow(|table| {
-            let table = table.as_ref()?;
-            table.get(&key(Some(self.span))).or_else(|| table.get(&key(None))).cloned()
-        })
+        let is_stale = |it: &PrintedSuggestion| {
+            matches!(it.suggestion, Suggestion::Offer(_)) && it.span != self.span
+        };
+        let printed = self.printed.iter().find(|it| it.line == line && !is_stale(it))?;
+        Some(printed.suggestion.clone())
+    }
+
+    /// Moves the diagnostic to a place that only stands for its text, so that no suggestion applies.
+    pub(crate) fn redirect(&mut self, span: Span, message: String) {
+        self.span = span;
+        self.message = message;
+        self.printed.clear();
     }
 
     pub(crate) fn suggestions(&self) -> impl Iterator<Item = Suggestion> {

@@ -152,7 +152,7 @@ impl Checker for Linearizable {
 
 fn unknown(reason: String) -> CheckResult {
     let verdict = crate::checkers::Verdict::Unknown(reason);
-    CheckResult { property: history::LINEARIZABLE, verdict, exercised: 0, note: String::new() }
+    CheckResult::new(history::LINEARIZABLE, verdict, 0, String::new())
 }
 
 impl Linearizable {

@@ -111,7 +111,7 @@ impl HistoryRecorder {
                 Verdict::Violated(witness(proof.sentence, &cited))
             }
         };
-        CheckResult { property, verdict, exercised, note: round_times(note) }
+        CheckResult::new(property, verdict, exercised, round_times(note))
     }
 
     /// Returns the client events in order, without times. The order of responses between two

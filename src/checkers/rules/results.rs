@@ -130,7 +130,7 @@ impl Evaluation<'_> {
         };
         if let Some(reason) = unknown {
             let verdict = Verdict::Unknown(reason);
-            return CheckResult { property: rule.property, verdict, exercised: 0, note };
+            return CheckResult::new(rule.property, verdict, 0, note);
         }
         if witness.is_none() && self.has_misspelt_name() {
             exercised = 0;

@@ -261,12 +261,7 @@ impl Checker for EndToEnd {
             if let Some(reason) =
                 doubt.or(unpaired.map(describe_unpaired)).filter(|_| violation.is_none())
             {
-                return CheckResult {
-                    property,
-                    verdict: Verdict::Unknown(reason),
-                    exercised: checked,
-                    note,
-                };
+                return CheckResult::new(property, Verdict::Unknown(reason), checked, note);
             }
             let violation = violation.map(|Violation { kind, witness, finding }| {
                 findings.insert(property, finding);

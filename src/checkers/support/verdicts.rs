@@ -42,7 +42,7 @@ pub fn check_result(
         None if exercised == 0 => Verdict::NotExercised,
         None => Verdict::Holds,
     };
-    CheckResult { property, verdict, exercised, note }
+    CheckResult::new(property, verdict, exercised, note)
 }
 
 /// A failure kind and its witness, for a property that can be violated in several ways.
@@ -143,7 +143,7 @@ pub fn liveness_result(
     }
     if finish.end.outcome == StopReason::LimitReached && exercised > 0 {
         let reason = STOPPED_EARLY.to_owned();
-        return CheckResult { property, verdict: Verdict::Unknown(reason), exercised, note };
+        return CheckResult::new(property, Verdict::Unknown(reason), exercised, note);
     }
     check_result(property, violation, exercised, note)
 }

@@ -167,7 +167,7 @@ impl Checker for Isolation {
             IsolationVerdict::Unknown(why) => {
                 let verdict = Verdict::Unknown(why);
                 let note = String::new();
-                return vec![CheckResult { property: ISOLATION, verdict, exercised, note }];
+                return vec![CheckResult::new(ISOLATION, verdict, exercised, note)];
             }
         };
         let violation = violation.or_else(|| self.txn_log.read_cycle(&keys, level));

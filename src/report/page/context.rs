@@ -184,7 +184,8 @@ struct CitationRow {
     ids: Vec<String>,
 }
 
-fn check(run: &Run, CheckResult { property, verdict, note, .. }: &CheckResult) -> CheckRow {
+fn check(run: &Run, result: &CheckResult) -> CheckRow {
+    let CheckResult { property, verdict, .. } = result;
     let cited = match verdict {
         Verdict::Violated(witness) => witness.citations.as_slice(),
         _ => &[],
@@ -199,10 +200,7 @@ fn check(run: &Run, CheckResult { property, verdict, note, .. }: &CheckResult) -
         let ids = [("txn", 't'), ("op", 'o')].into_iter().filter_map(id).collect();
         CitationRow { event: one.event.0, says: format!("{prefix}{}", sanitize(&one.says)), ids }
     });
-    let note = match verdict {
-        Verdict::Unknown(reason) => sanitize(reason),
-        _ => sanitize(note),
-    };
+    let note = sanitize(&result.remark());
     CheckRow { property, verdict: verdict.word(), note, citations: citations.collect() }
 }
 

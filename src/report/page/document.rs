@@ -228,10 +228,7 @@ fn verdict_chip(result: &CheckResult) -> String {
         Verdict::Unknown(_) => "?",
         Verdict::NotExercised => "–",
     };
-    let note = match &result.verdict {
-        Verdict::Unknown(reason) => reason,
-        _ => &result.note,
-    };
+    let note = &result.remark();
     format!(
         "<li class=\"chip {verdict}\" title=\"{}\"><span aria-hidden=\"true\">{mark}</span> {} \
          <span class=\"word\">{}</span></li>",

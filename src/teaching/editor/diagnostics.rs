@@ -16,7 +16,7 @@ use crate::{
     base::text::{
         diagnostic::{Code, Diagnostic, position},
         source::{EditedText, Span},
-        suggestion::{self, Fix, Offer, Suggestion},
+        suggestion::{Fix, Offer, Suggestion},
     },
     checkers::rules::check_file,
     scenario::{
@@ -50,21 +50,19 @@ struct Loaded {
 /// Returns the findings of a text. The registry must have no launcher, or loading would start the
 /// user's program.
 pub(crate) fn findings(registry: &Registry, text: &str, read: &ReadFile<'_>) -> Vec<Finding> {
-    suggestion::remember(|| {
-        let Loaded { diagnostics, is_as_written } = load_file(registry, text, read);
-        let finding = |diagnostic: Diagnostic| {
-            let mut fixes =
-                Vec::from_iter(diagnostic.spelling_fix(text).map(|it| titled("write ", it, "")));
-            for suggestion in diagnostic.suggestions().filter(|_| is_as_written) {
-                if let Suggestion::Offer(Offer { lead, fixes: offered, tail, .. }) = suggestion {
-                    fixes.extend(offered.into_iter().map(|fix| titled(&lead, fix, &tail)));
-                }
+    let Loaded { diagnostics, is_as_written } = load_file(registry, text, read);
+    let finding = |diagnostic: Diagnostic| {
+        let mut fixes =
+            Vec::from_iter(diagnostic.spelling_fix(text).map(|it| titled("write ", it, "")));
+        for suggestion in diagnostic.suggestions().filter(|_| is_as_written) {
+            if let Suggestion::Offer(Offer { lead, fixes: offered, tail, .. }) = suggestion {
+                fixes.extend(offered.into_iter().map(|fix| titled(&lead, fix, &tail)));
             }
-            fixes.retain(|fix| !fix.edits.is_empty());
-            Finding { diagnostic, fixes }
-        };
-        diagnostics.into_iter().map(finding).collect()
-    })
+        }
+        fixes.retain(|fix| !fix.edits.is_empty());
+        Finding { diagnostic, fixes }
+    };
+    diagnostics.into_iter().map(finding).collect()
 }
 
 fn titled(lead: &str, fix: Fix, tail: &str) -> Fix {
@@ -101,8 +99,7 @@ fn scenario_with_files(registry: &Registry, text: &str, read: &ReadFile<'_>) -> 
             files.iter().find_map(|file| Some((file.adopt(&whole.text, diagnostic)?, file)))
         {
             let (line, _) = position(&file.text, moved.span.start);
-            (diagnostic.span, diagnostic.message) =
-                (file.listed_at, format!("{}:{line}: {}", file.name, moved.message));
+            diagnostic.redirect(file.listed_at, format!("{}:{line}: {}", file.name, moved.message));
         }
         let others = diagnostic.secondary.iter_mut().map(|label| &mut label.span);
         for span in others.chain([&mut diagnostic.span]) {
@@ -160,14 +157,12 @@ fn study(registry: &Registry, text: &str, read: &ReadFile<'_>) -> Vec<Diagnostic
     for error in &mut mistakes {
         let (line, _) = position(&loaded, error.span.start);
         error.secondary.clear();
-        // The values of a cell add no line to the scenario, but they move its columns.
-        error.span = match base {
-            Some(_) => {
-                error.message = format!("line {line} of the scenario: {}", error.message);
-                span
-            }
-            None => same_text_in_line(text, line, error.span.of(&loaded)).unwrap_or(span),
-        };
+        if base.is_some() {
+            error.redirect(span, format!("line {line} of the scenario: {}", error.message));
+        } else {
+            // The values of a cell add no line to the scenario, but they move its columns.
+            error.span = same_text_in_line(text, line, error.span.of(&loaded)).unwrap_or(span);
+        }
     }
     mistakes
 }

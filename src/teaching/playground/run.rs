@@ -169,10 +169,9 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run, story: Option<&Story>)
 fn verdict(plan: &Plan, result: &CheckResult) -> Value {
     let mut properties = plan.checks.iter().flat_map(|check| check.properties);
     let definition = properties.find(|property| property.name == result.property);
-    let (note, witness, citations) = match &result.verdict {
-        Verdict::Violated(witness) => (&result.note, &*witness.sentence, &*witness.citations),
-        Verdict::Unknown(reason) => (reason, "", &[][..]),
-        Verdict::Holds | Verdict::NotExercised => (&result.note, "", &[][..]),
+    let (witness, citations) = match &result.verdict {
+        Verdict::Violated(witness) => (&*witness.sentence, &*witness.citations),
+        _ => ("", &[][..]),
     };
     let citation = |Citation { event, at, node, says }: &Citation| {
         let node = node.map(|node| plan.catalog.node(node));
@@ -182,7 +181,7 @@ fn verdict(plan: &Plan, result: &CheckResult) -> Value {
         "property": result.property,
         "demands": definition.map_or("", |property| property.demands),
         "verdict": result.verdict.word(),
-        "note": note,
+        "note": result.remark(),
         "witness": witness,
         "citations": citations.iter().map(citation).collect::<Value>(),
     })

@@ -149,13 +149,13 @@ fn exit_code(results: &[CheckResult]) -> Code {
 }
 
 pub(super) fn result_row(result: &CheckResult) -> [String; 3] {
-    let (label, note) = match &result.verdict {
-        Verdict::Holds => ("holds", &result.note),
-        Verdict::Violated(_) => ("VIOLATED", &result.note),
-        Verdict::Unknown(why) => ("unknown", why),
-        Verdict::NotExercised => ("not exercised", &result.note),
+    let label = match &result.verdict {
+        Verdict::Holds => "holds",
+        Verdict::Violated(_) => "VIOLATED",
+        Verdict::Unknown(_) => "unknown",
+        Verdict::NotExercised => "not exercised",
     };
-    [result.property.to_owned(), label.to_owned(), note.clone()]
+    [result.property.to_owned(), label.to_owned(), result.remark()]
 }
 
 /// Formats a violation's message and cited log lines. Also returns the number of citations.
@@ -195,7 +195,7 @@ pub(super) fn result_json(name: &str, result: &CheckResult) -> Json {
         "property": result.property,
         "verdict": result.verdict.word(),
         "exercised": result.exercised,
-        "note": if let Verdict::Unknown(reason) = &result.verdict { reason } else { &result.note },
+        "note": result.remark(),
         "witness": witness,
     })
 }

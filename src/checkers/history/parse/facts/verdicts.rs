@@ -14,9 +14,7 @@
 
 use super::{FactLog, StepBack, reader::has_unhealed_fault, restarts, skew::SkewTest};
 use crate::{
-    checkers::{
-        CLIENT_VISIBLE_PROPERTIES, FAILURE_KIND, Verdict, prelude::*, support::verdicts::pluralize,
-    },
+    checkers::{CLIENT_VISIBLE_PROPERTIES, Verdict, prelude::*, support::verdicts::pluralize},
     engine::sim::runner::RunSummary,
 };
 
@@ -64,7 +62,7 @@ impl FactLog {
         if let Some(bound) = bound {
             let error = test().doubt(checker, bound)?;
             let reason = format!("within the clock skew: the witness does not hold if {error}");
-            withdraw(result, Verdict::Unknown(reason));
+            result.verdict = Verdict::Unknown(reason);
             return None;
         }
         if self.is_export || self.clients_only || self.end.end == Time::ZERO {
@@ -121,7 +119,7 @@ impl FactLog {
             {
                 let note = format!("{TOO_EARLY}; so far, {}", witness.sentence);
                 let verdict = Verdict::NotExercised;
-                *result = CheckResult { verdict, exercised: 0, note, ..*result };
+                *result = CheckResult::new(result.property, verdict, 0, note);
             }
         }
         results
@@ -151,7 +149,7 @@ impl FactLog {
         let is_pass = |it: &CheckResult| it.property == "progress" && it.verdict == Verdict::Holds;
         for result in results.iter_mut().filter(|it| is_pass(it)) {
             let note = "no node logs a fact (`states`) or its unfinished work (`waits`)".to_owned();
-            *result = CheckResult { verdict: Verdict::NotExercised, exercised: 0, note, ..*result };
+            *result = CheckResult::new(result.property, Verdict::NotExercised, 0, note);
         }
     }
 
@@ -178,7 +176,7 @@ impl FactLog {
                     "violated if the faults ended at {}: log {{\"event\":\"healed\"}} when they do",
                     boot.at
                 );
-                withdraw(result, Verdict::Unknown(reason));
+                result.verdict = Verdict::Unknown(reason);
             }
         }
     }
@@ -192,7 +190,7 @@ impl FactLog {
             let other = by_time.iter().find(|it| it.property == result.property);
             let is_changed = is_violated(result) != other.is_some_and(is_violated);
             if is_changed || result.verdict == Verdict::Holds {
-                withdraw(result, Verdict::Unknown(reason.clone()));
+                result.verdict = Verdict::Unknown(reason.clone());
             }
         }
     }
@@ -209,7 +207,7 @@ impl FactLog {
         let logged: Vec<Signal> = self.signals.iter().filter(|it| !inserted(it)).copied().collect();
         let Ok(signals) = restarts::with_replays(&logged, &kept) else {
             let unknown = || Verdict::Unknown(format!("{boots}, and they are too many to replay"));
-            return results.iter_mut().for_each(|result| withdraw(result, unknown()));
+            return results.iter_mut().for_each(|result| result.verdict = unknown());
         };
         for (if_lost, if_kept) in results.iter_mut().zip(self.run_to_end(checker, &signals)) {
             let reading = match (is_violated(if_lost), is_violated(&if_kept)) {
@@ -218,7 +216,7 @@ impl FactLog {
                 _ => continue,
             };
             let reason = format!("{boots}; violated only if they were {reading}");
-            withdraw(if_lost, Verdict::Unknown(reason));
+            if_lost.verdict = Verdict::Unknown(reason);
         }
     }
 
@@ -241,10 +239,4 @@ fn is_violated(result: &CheckResult) -> bool {
 /// Returns whether a violation of a liveness property concerns a saga that has already ended.
 fn is_final(result: &CheckResult) -> bool {
     result.property.starts_with("saga.") && result.failure_kind() != Some("never ended")
-}
-
-/// Replaces a verdict, and removes the failure kind from its note.
-fn withdraw(result: &mut CheckResult, verdict: Verdict) {
-    result.note.truncate(result.note.rfind(FAILURE_KIND).unwrap_or(usize::MAX));
-    result.verdict = verdict;
 }
