@@ -44,7 +44,7 @@ use crate::{
         seeds::{Seeds, Slice},
         shrink::{CapturedRun, Nodes},
         summary::run_command,
-        sweep::{SweepCoverage, SweepParams, sweep_with_coverage},
+        sweep::{SweepParams, sweep},
         sweep_stats::{FailureSummary, NONDETERMINISM},
         verdict::{SweepVerdict, verdict},
     },
@@ -175,10 +175,10 @@ impl<'a> Sweep<'a> {
             known: &[],
             catch: &catch,
         };
-        let (mut result, SweepCoverage { model, .. }) =
-            sweep_with_coverage(&params, &threads, &mut |_, _| {});
-        params.conclude(&mut result, model.as_ref());
-        for finding in model
+        let result = sweep(&params, &threads, &mut |_, _| {});
+        for finding in result
+            .coverage
+            .model
             .iter()
             .flat_map(ModelCoverage::findings)
             .filter(|_| result.tally.failures.is_empty())

@@ -22,10 +22,9 @@
 //! real server, where a rerun costs several runs, the same holds for all failures.
 
 use super::{
-    floors::whole_key,
     nondeterminism::{self, LIKELY_CAUSES, ReportHasher},
     repetition::warn_unless_run_repeats,
-    sweep_stats::NONDETERMINISM,
+    sweep_stats::{NONDETERMINISM, entry},
     verdict::is_checker_panic,
 };
 use crate::{
@@ -65,8 +64,6 @@ pub struct Worker<'p> {
     /// Whether every seed is rerun, in a new process of the user's program.
     pub(super) uses_fresh_children: bool,
     seen: SeenFailures,
-    /// The protocol's own counts over the latest seeds of [`Self::run_part`].
-    pub(super) tally: Tally,
 }
 
 /// The fingerprints seen so far in one batch of seeds.
@@ -111,12 +108,14 @@ impl SeenFailures {
 }
 
 /// The result of running one batch (block) of a sweep's seeds.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct SeedBatchResult {
     /// The statistics of this batch of seeds.
     pub tally: SweepStats,
     /// The seeds that failed, in order.
     pub failed: Vec<u64>,
+    /// What the protocol and the rules have counted in these seeds.
+    pub(super) reached: Tally,
 }
 
 impl<'p> Worker<'p> {
@@ -129,7 +128,6 @@ impl<'p> Worker<'p> {
             rerun: plan.runner(),
             uses_fresh_children: false,
             seen: SeenFailures::default(),
-            tally: Tally::default(),
         }
     }
 
@@ -149,8 +147,8 @@ impl<'p> Worker<'p> {
         seeds: impl Iterator<Item = Seed>,
     ) -> SeedBatchResult {
         self.seen.enter(batch);
-        self.tally.clear();
-        let mut block = SeedBatchResult { tally: SweepStats::of(self.plan), failed: Vec::new() };
+        let mut block =
+            SeedBatchResult { tally: SweepStats::of(self.plan), ..SeedBatchResult::default() };
         for seed in seeds {
             self.run_seed(seed, &mut block);
             if has_stopped() {
@@ -177,12 +175,12 @@ impl<'p> Worker<'p> {
             Ok(checked) => {
                 stats.hashes = stats.hashes.wrapping_add(checked.hash);
                 self.record_run(checked, stats);
-                self.primary.add_counts_to(&mut self.tally);
+                self.primary.add_counts_to(&mut block.reached);
                 self.violations(checked)
             }
             Err(panic) => {
                 self.record_faults(stats);
-                self.primary.add_counts_to(&mut self.tally);
+                self.primary.add_counts_to(&mut block.reached);
                 vec![(Fingerprint::of_panic(panic, &self.plan.catalog), one_line(panic))]
             }
         };
@@ -275,7 +273,7 @@ impl<'p> Worker<'p> {
             if rule.may_fire_in_part() {
                 let fired = u64::from(counts[rule.indexes.clone()].iter().all(|it| 0 < it.fired));
                 let whole = RuleCounts { armed: 1, fired, ..RuleCounts::default() };
-                stats.record_rule(&whole_key(&rule.first().id), whole);
+                entry(&mut stats.whole_rules, &rule.first().id).record(whole);
             }
         }
     }

@@ -12,30 +12,11 @@
 //! scenarios that expect a violation, since their other properties need not be exercised. Floors
 //! count seeds rather than occurrences, so that a single long run cannot meet them.
 
-use crate::{
-    base::quantity::Probability,
-    checkers::rules::is_reachability,
-    engine::faults::{FaultCondition, FaultRule, Swarm, script::ScriptFallback},
-    search::prelude::*,
-};
-use serde::{Deserialize, Serialize};
+use crate::{base::quantity::Probability, search::prelude::*};
 use std::{fmt, str::FromStr};
 
-/// The suffix of a floor that needs one injection of a fault rule, with or without an effect, in
-/// any sweep of at least its number of seeds.
-const INJECTED: &str = ":injected";
-/// The suffix of the statistics that count the seeds in which a rule fired at all of its occurrences
-/// and nodes. Only a rule that selects several has them.
-const WHOLE: &str = ":whole";
-/// The suffix of a floor that only marks a `Sometimes` rule, for which a header has no field.
-const SOMETIMES: &str = ":sometimes";
-
-/// A swarm omits a fault in half of its seeds, and so in all of these once in a million sweeps.
-const SWARM_SEEDS_MIN: u64 = 20;
-
 /// The minimum number of seeds that must exercise a property or fault rule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CoverageFloor {
     /// A property name or fault rule id. `None` means every property, if all are expected to hold.
     pub of: Option<String>,
@@ -69,94 +50,11 @@ impl SeedThreshold {
 }
 
 impl CoverageFloor {
-    /// Returns the floors that a scenario implies. One seed must reach each `Sometimes` rule and, if
-    /// all properties are to hold, inject each fault that is not left to chance. A property that does
-    /// not apply needs no seed.
-    pub(crate) fn implied_by(plan: &Plan) -> Vec<Self> {
-        if let Some(guard) = plan.guard() {
-            return Self::of_guard(plan, guard.property());
-        }
-        let floor = |name| Self { of: Some(name), least: SeedThreshold::Seeds(1) };
-        let mut floors = Self::of_reachability_rules(plan);
-        if plan.expect.violations().is_empty() {
-            let rules = WrittenRule::all(plan.setup.written_rules()).map(|rule| rule.first());
-            floors.extend(rules.filter_map(|rule| Self::of_fault(plan, rule)));
-            let rules = WrittenRule::all(plan.setup.written_rules());
-            let rules = rules.filter(WrittenRule::may_fire_in_part);
-            floors.extend(rules.map(|rule| floor(whole_key(&rule.first().id) + INJECTED)));
-            floors.extend(super::exemptions::floors(plan));
-        }
-        floors
-    }
-
-    fn of_reachability_rules(plan: &Plan) -> Vec<Self> {
-        let properties = plan.checks.iter().flat_map(|check| check.properties);
-        let names = properties.filter(|it| is_reachability(it));
-        let names = names.flat_map(|it| [it.name.to_owned(), format!("{}{SOMETIMES}", it.name)]);
-        names.map(|name| Self { of: Some(name), least: SeedThreshold::Seeds(1) }).collect()
-    }
-
-    /// A guard needs its own property, its `Sometimes` rules, the faults that occur at random times, and
-    /// one of its random faults. A repair may remove the trigger of any other fault.
-    fn of_guard(plan: &Plan, property: &str) -> Vec<Self> {
-        let mut floors = vec![super::exemptions::guard_floor(property)];
-        // A saved run is too short to reach everything.
-        if plan.setup.script.otherwise == ScriptFallback::Drawn {
-            floors.extend(Self::of_reachability_rules(plan));
-        }
-        if plan.setup.chaos.is_none() {
-            let rules = WrittenRule::all(&plan.setup.rules).map(|rule| rule.first());
-            let rules = rules.filter(|rule| rule.when.is_random());
-            floors.extend(rules.map(|rule| super::exemptions::random_fault_floor(&rule.id)));
-        }
-        let rules = WrittenRule::all(plan.setup.written_rules()).map(|rule| rule.first());
-        let rules = rules.filter(|rule| rule.when.is_random());
-        floors.extend(rules.filter_map(|rule| Self::of_fault(plan, rule)));
-        floors
-    }
-
-    fn of_fault(plan: &Plan, rule: &FaultRule) -> Option<Self> {
-        let least = SeedThreshold::Seeds(seeds_to_inject(plan, &rule.when)?);
-        Some(Self { of: Some(format!("{}{INJECTED}", rule.id)), least })
-    }
-
-    /// Returns the id of the fault rule, if this floor counts its injections.
-    pub(super) fn injected_fault(&self) -> Option<&str> {
-        self.of.as_deref()?.strip_suffix(INJECTED)
-    }
-
-    /// Returns the name of the `Sometimes` rule, if this floor marks one.
-    pub(super) fn reachability_rule(&self) -> Option<&str> {
-        self.of.as_deref()?.strip_suffix(SOMETIMES)
-    }
-
     /// Returns how many seeds exercised the named property or fault rule, or `None` if it is
     /// unknown.
     pub fn seen(name: &str, stats: &SweepStats) -> Option<u64> {
         let property = stats.properties.get(name).map(|property| property.exercised);
         property.or_else(|| stats.rules.get(name).map(|rule| rule.effective))
-    }
-}
-
-/// Returns the key of the statistics that count the seeds in which all parts of a rule fired.
-pub(super) fn whole_key(id: &str) -> String {
-    format!("{id}{WHOLE}")
-}
-
-/// Returns the rule's id, if this is such a key.
-pub(super) fn rule_of_whole_key(key: &str) -> Option<&str> {
-    key.strip_suffix(WHOLE)
-}
-
-/// Returns the size from which a sweep must inject a fault, or `None` if it may never occur.
-fn seeds_to_inject(plan: &Plan, when: &FaultCondition) -> Option<u64> {
-    match when {
-        FaultCondition::Times { count: (1.., _), .. } => match plan.setup.swarm {
-            Swarm::Off => Some(1),
-            Swarm::PerSeed => Some(SWARM_SEEDS_MIN),
-        },
-        _ if when.is_random() => None,
-        _ => Some(1),
     }
 }
 
@@ -195,20 +93,6 @@ impl fmt::Display for CoverageFloor {
             SeedThreshold::Seeds(minimum) => write!(f, "{minimum}"),
             SeedThreshold::Share(share) => write!(f, "{share}"),
         }
-    }
-}
-
-impl From<CoverageFloor> for String {
-    fn from(floor: CoverageFloor) -> Self {
-        floor.to_string()
-    }
-}
-
-impl TryFrom<String> for CoverageFloor {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
     }
 }
 

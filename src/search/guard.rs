@@ -14,12 +14,13 @@ mod reach;
 
 use super::{
     block::PanicCatcher,
-    exemptions::{self, Unreached},
+    exemptions,
     fingerprint::PANIC,
     near::{NearBudget, NearCounts},
+    requirements::{Requirement, Unreached},
     seeds::{Seeds, Slice},
     shrink::CapturedRun,
-    sweep::{JobExecutor, SweepParams, sweep_with_coverage},
+    sweep::{JobExecutor, SweepParams, sum_blocks},
 };
 use crate::{
     base::text::plural::join_with_and,
@@ -120,7 +121,7 @@ pub(crate) fn run_pinned(
     let SweepHeader { seeds, known, .. } = header;
     let params =
         SweepParams { plan, seeds, slice: Slice::WHOLE, failures_max: Some(1), known, catch };
-    sweep_with_coverage(&params, workers, &mut |_, _| {}).0.tally
+    sum_blocks(&params, workers, &mut |_, _| {}).tally
 }
 
 /// The runs with which every sweep of a guard begins.
@@ -169,15 +170,15 @@ impl PinnedRuns<'_> {
                 return report;
             }
             notes.push(describe_pass(&name, &stats, &settings));
-            exemptions::drop_floors_met_by(&stats, &mut header.floors);
+            exemptions::drop_requirements_met_by(&stats, &mut header.requirements);
             passes.push(stats);
         }
 
         if passes.is_empty() {
             notes.push("correct its minimal run, or save it again".to_owned());
-            header.floors.push(Unreached::NoPinnedRun.floor());
-        } else if passes.iter().all(|stats| stats.discarded() > 0) {
-            header.floors.push(Unreached::Discarded.floor());
+            header.requirements.push(Requirement::Unreached(Unreached::NoPinnedRun));
+        } else if passes.iter().all(|stats| stats.discarded > 0) {
+            header.requirements.push(Requirement::Unreached(Unreached::Discarded));
         } else if passes.iter().any(|stats| has_exercised(stats, &settings)) {
             header.exercised_min = 0;
         }
@@ -262,7 +263,7 @@ fn has_exercised(stats: &SweepStats, settings: &GuardSettings) -> bool {
 fn describe_pass(run: &str, stats: &SweepStats, settings: &GuardSettings) -> String {
     if stats.seeds == 0 {
         format!("{run} was interrupted")
-    } else if stats.discarded() > 0 {
+    } else if stats.discarded > 0 {
         format!("{run} breaks an assumption")
     } else if !stats.failures.is_empty() {
         format!("{run} has a failure that is expected or in quarantine")

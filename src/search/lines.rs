@@ -16,23 +16,31 @@
 //! seeds would take 200 MB, and any seed can be rerun.
 
 use super::{
-    guard::GuardReport,
     sweep::{SweepCoverage, SweepStopReason},
     sweep_stats::FailureSummary,
 };
-use crate::{search::prelude::*, vocabulary::blueprint::coverage::ModelCoverage};
+use crate::search::prelude::*;
 use serde::{Deserialize, Serialize};
 
 /// The schema identifier on every line.
 const SCHEMA: &str = "splitbrain.event/1";
 
 /// One line of a sweep's JSON Lines output.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 #[serde(rename = "Line")]
-pub enum SweepLine {
+pub(crate) enum SweepLine {
     /// The parameters of the sweep.
-    Header(Box<SweepHeader>),
+    Header {
+        #[serde(flatten)]
+        header: Box<SweepHeader>,
+        /// The names of the sweeps that follow this one.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        followed_by: Vec<String>,
+        /// Whether the sweep had `--postgres`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        postgres: bool,
+    },
     /// The statistics of one batch (block) of seeds.
     Block {
         /// The index of this batch of seeds across all shards of the sweep.
@@ -52,6 +60,8 @@ pub enum SweepLine {
         blocks: u64,
         /// The totals over all seed batches written.
         counts: SweepStats,
+        #[serde(flatten)]
+        coverage: Box<SweepCoverage>,
     },
 }
 
@@ -72,67 +82,17 @@ struct LineWithSchema<'a> {
     schema: &'static str,
     #[serde(flatten)]
     line: &'a SweepLine,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    followed_by: &'a [String],
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    postgres: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    model: Option<&'a ModelCoverage>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reached_steps: Option<&'a Set<String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    guard: Option<&'a GuardReport>,
-}
-
-impl LineWithSchema<'_> {
-    fn write(&self) -> String {
-        serde_json::to_string(self).expect("serialization cannot fail") + "\n"
-    }
-}
-
-/// The fields that a line has beyond those of the released [`SweepLine`].
-pub(super) struct Extras {
-    /// In a header, the names of the sweeps that follow it.
-    pub(super) followed_by: Vec<String>,
-    /// In a header, whether the sweep had `--postgres`.
-    pub(super) postgres: bool,
-    /// In an end line, what the runs have reached.
-    pub(super) coverage: SweepCoverage,
 }
 
 impl SweepLine {
     /// Serializes the line, with a trailing newline.
-    pub fn write(&self) -> String {
-        self.with_schema().write()
-    }
-
-    /// Serializes a header together with its [`Extras`].
-    pub(crate) fn write_header(&self, followed_by: &[String], postgres: bool) -> String {
-        LineWithSchema { followed_by, postgres, ..self.with_schema() }.write()
-    }
-
-    /// Serializes an end line together with its [`Extras`].
-    pub(crate) fn write_end(&self, coverage: &SweepCoverage) -> String {
-        let model = coverage.model.as_ref();
-        let reached_steps = coverage.reached_steps.as_ref();
-        let guard = coverage.guard.as_ref();
-        LineWithSchema { model, reached_steps, guard, ..self.with_schema() }.write()
-    }
-
-    fn with_schema(&self) -> LineWithSchema<'_> {
-        LineWithSchema {
-            schema: SCHEMA,
-            line: self,
-            followed_by: &[],
-            postgres: false,
-            model: None,
-            reached_steps: None,
-            guard: None,
-        }
+    pub(crate) fn write(&self) -> String {
+        let line = LineWithSchema { schema: SCHEMA, line: self };
+        serde_json::to_string(&line).expect("serialization cannot fail") + "\n"
     }
 
     /// Parses a line. Fails on invalid JSON or an unknown schema.
-    pub(super) fn read(text: &str) -> Result<(Self, Extras), String> {
+    pub(super) fn read(text: &str) -> Result<Self, String> {
         let mut value: serde_json::Value =
             serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
         let object = value.as_object_mut().ok_or("not a JSON object")?;
@@ -144,23 +104,14 @@ impl SweepLine {
         if object.get("type").is_some_and(|kind| kind == "mistake") {
             return Err(describe_scenario_error(&value));
         }
-        let invalid = |error| format!("not sweep output: {error}");
-        let followed_by =
-            object.remove("followed_by").map_or(Ok(Vec::new()), serde_json::from_value);
-        let postgres = object.remove("postgres").map_or(Ok(false), serde_json::from_value);
-        let model = object.remove("model").map_or(Ok(None), serde_json::from_value);
-        let steps = object.remove("reached_steps").map_or(Ok(None), serde_json::from_value);
-        let guard = object.remove("guard").map_or(Ok(None), serde_json::from_value);
-        let extras = Extras {
-            followed_by: followed_by.map_err(invalid)?,
-            postgres: postgres.map_err(invalid)?,
-            coverage: SweepCoverage {
-                model: model.map_err(invalid)?,
-                reached_steps: steps.map_err(invalid)?,
-                guard: guard.map_err(invalid)?,
-            },
-        };
-        Ok((serde_json::from_value(value).map_err(invalid)?, extras))
+        let mut line =
+            serde_json::from_value(value).map_err(|error| format!("not sweep output: {error}"))?;
+        if let Self::Header { header, .. } = &mut line {
+            for requirement in &mut header.requirements {
+                requirement.resolve_fault(&header.rules);
+            }
+        }
+        Ok(line)
     }
 }
 
@@ -172,6 +123,22 @@ fn describe_scenario_error(error: &serde_json::Value) -> String {
          {message}\nfix the scenario and run the shard again",
         error["line"], error["column"]
     )
+}
+
+/// Serializes the first line of a sweep.
+pub(crate) fn header_line(header: &SweepHeader, followed_by: &[String], postgres: bool) -> String {
+    let header = Box::new(header.clone());
+    SweepLine::Header { header, followed_by: followed_by.to_vec(), postgres }.write()
+}
+
+/// Serializes the last line of a sweep.
+pub(crate) fn end_line(
+    ending: SweepStopReason,
+    blocks: u64,
+    counts: SweepStats,
+    coverage: &SweepCoverage,
+) -> String {
+    SweepLine::End { ending, blocks, counts, coverage: Box::new(coverage.clone()) }.write()
 }
 
 /// Serializes the statistics of a batch of seeds, followed by its failures.
@@ -272,7 +239,7 @@ mod tests {
         stats.record_failure(panic, Seed(3), 0, "panicked at x");
         let text = block_lines(9, &stats);
         let lines: Vec<SweepLine> =
-            text.lines().map(|line| SweepLine::read(line).expect("the line is valid").0).collect();
+            text.lines().map(|line| SweepLine::read(line).expect("the line is valid")).collect();
         assert!(matches!(&lines[0], SweepLine::Block { block: 9, counts } if counts.seeds == 256));
         let SweepLine::Failure(FailureGroup { fingerprint, failure }) = &lines[1] else {
             panic!("{text}")

@@ -21,7 +21,7 @@
 
 use super::{
     guard::GuardReport,
-    lines::{Extras, FailureGroup, SweepLine},
+    lines::{FailureGroup, SweepLine},
     model::withhold_passes,
     seeds::{Seeds, Slice},
     sweep::{SweepCoverage, SweepResult, SweepStopReason},
@@ -34,7 +34,7 @@ use crate::{
 use std::collections::{BTreeMap, VecDeque};
 
 /// A sweep reassembled from the shards that ran on separate machines.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct MergedSweep {
     /// The parameters of the sweep.
     pub head: SweepHeader,
@@ -48,8 +48,8 @@ pub struct MergedSweep {
 
 /// The result of merging files.
 pub struct MergedFiles {
-    /// Each with the coverage that every shard has.
-    pub sweeps: Vec<(MergedSweep, SweepCoverage)>,
+    /// The sweeps in order, each with the coverage that every shard has.
+    pub sweeps: Vec<MergedSweep>,
     /// The names of the planned sweeps that no shard started.
     pub(crate) unreached: Vec<String>,
     /// Whether the shards ran with `--postgres`.
@@ -167,7 +167,7 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
     for (number, line) in text.lines().enumerate() {
         let at_line = |error: String| format!("{}: {error}", number + 1);
         let is_torn = number + 1 == last && !text.ends_with('\n') && line.starts_with('{');
-        let (line, Extras { followed_by, postgres, coverage }) = match SweepLine::read(line) {
+        let line = match SweepLine::read(line) {
             Ok(read) => read,
             Err(_) if is_torn => {
                 // The last line is torn, so the preceding block may lack a failure line.
@@ -181,7 +181,7 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
         };
         let open = parts.last_mut().filter(|part| part.stop_reason.is_none());
         match (line, open) {
-            (SweepLine::Header(header), None) => {
+            (SweepLine::Header { header, followed_by, postgres }, None) => {
                 validate_header(&header).map_err(at_line)?;
                 unreached.pop_front();
                 unreached.extend(followed_by);
@@ -199,8 +199,9 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
             (SweepLine::Failure(group) | SweepLine::Finding(group), Some(part)) => {
                 add_group(part, group).map_err(at_line)?;
             }
-            (SweepLine::End { ending: stop_reason, blocks, counts }, Some(part)) => {
-                (part.stop_reason, part.coverage) = (Some(stop_reason), coverage);
+            (SweepLine::End { ending: stop_reason, blocks, counts, coverage }, Some(part)) => {
+                part.stop_reason = Some(stop_reason);
+                part.coverage = *coverage;
                 if let Some(short) =
                     part.partial_block_error.take_if(|_| stop_reason == SweepStopReason::Complete)
                     && blocks == part.blocks.len() as u64
@@ -209,7 +210,7 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
                 }
                 validate_end(part, blocks, &counts).map_err(at_line)?;
             }
-            (SweepLine::Header(_), Some(_)) => {
+            (SweepLine::Header { .. }, Some(_)) => {
                 return Err(at_line("the previous sweep has no end record".to_owned()));
             }
             (_, None) => {
@@ -269,13 +270,14 @@ fn validate_block(
     at_most("reruns", counts.twice, assigned)?;
     at_most("failing seeds", counts.failing, assigned)?;
     at_most("runs stopped at the event limit", counts.cut_off, assigned)?;
-    for (name, property) in &counts.properties {
+    let (properties, rules) = counts.written_counts();
+    for (name, property) in &properties {
         at_most(&format!("seeds that exercised {name}"), property.exercised, assigned)?;
         at_most(&format!("violations of {name}"), property.violated, assigned)?;
         at_most(&format!("seeds that leave {name} unknown"), property.unknown, assigned)?;
         at_most(&format!("times that {name} was exercised"), property.occasions, COUNTER_MAX)?;
     }
-    for (id, rule) in &counts.rules {
+    for (id, rule) in &rules {
         at_most(&format!("seeds affected by {id}"), rule.effective, assigned)?;
         for count in [rule.armed, rule.refused, rule.fired, rule.effects] {
             at_most(&format!("injections of {id}"), count, COUNTER_MAX)?;
@@ -357,9 +359,7 @@ fn validate_failures(part: &ShardResults) -> Result<(), String> {
 }
 
 /// Merges the shards of one sweep.
-fn merge_slices(
-    mut parts: Vec<(&str, Option<ShardResults>)>,
-) -> Result<(MergedSweep, SweepCoverage), String> {
+fn merge_slices(mut parts: Vec<(&str, Option<ShardResults>)>) -> Result<MergedSweep, String> {
     keep_first_near_failure(&mut parts);
     let present = || parts.iter().filter_map(|(name, part)| Some((*name, part.as_ref()?)));
     let (first, part) = present().next().expect("the longest file has every sweep");
@@ -407,11 +407,9 @@ fn merge_slices(
     if let Some(model) = model.as_ref().filter(|_| header.expect.is_empty()) {
         withhold_passes(model, &mut stats);
     }
-    let result = SweepResult { tally: stats, failed: Vec::new(), ending: stop_reason };
-    Ok((
-        MergedSweep { head: header, blocks, swept: result, missing },
-        SweepCoverage { model, reached_steps, guard },
-    ))
+    let coverage = SweepCoverage { model, reached_steps, guard };
+    let swept = SweepResult { tally: stats, failed: Vec::new(), ending: stop_reason, coverage };
+    Ok(MergedSweep { head: header, blocks, swept, missing })
 }
 
 /// A failing near run ends the sweep of its guard, so the results of that guard's other shards are

@@ -46,6 +46,7 @@ pub(crate) mod near;
 pub(crate) mod nondeterminism;
 pub mod quarantine;
 pub(crate) mod repetition;
+pub mod requirements;
 pub mod verdict;
 
 // Reporting a sweep.

@@ -1,17 +1,12 @@
 //! Counts what the runs of real servers have done: their successful requests, and their log events.
 //!
-//! A pass of a black box says little unless it shows that leaders changed, for example. `SweepStats` is a
-//! released struct and file format, so each count is that of a pseudo-property, which slices then merge.
+//! A pass of a black box says little unless it shows that leaders changed, for example.
 
-use super::sweep_stats::SweepStats;
+use super::sweep_stats::{Occurrences, SweepStats, entry};
 use crate::{
     base::text::plural::plural,
     engine::{observe::counters::Counters, sim::runner::Catalog},
 };
-
-/// No property can have these names.
-const SUCCESSES: &str = "(successful requests)";
-const EVENT_PREFIX: &str = "(event) ";
 
 /// How often a log event has occurred.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
@@ -27,31 +22,22 @@ impl SweepStats {
         if !catalog.has_hosts() {
             return;
         }
-        self.observe(SUCCESSES.to_owned(), counters.operations.ok);
+        self.successes.get_or_insert_default().record(counters.operations.ok);
         for (event, count) in catalog.log_event_counts(counters) {
-            self.observe(format!("{EVENT_PREFIX}{event}"), count);
+            entry(&mut self.log_events, event).record(count);
         }
-    }
-
-    fn observe(&mut self, name: String, count: u64) {
-        let stats = self.properties.entry(name).or_default();
-        stats.exercised += u64::from(0 < count);
-        stats.occasions += count;
     }
 
     /// Returns `None` unless the nodes are real servers.
     pub(super) fn successful_requests(&self) -> Option<u64> {
-        Some(self.properties.get(SUCCESSES)?.occasions)
+        self.successes.map(|it| it.times)
     }
 
     pub(super) fn event_counts(&self) -> Vec<EventCount<'_>> {
-        let mut counts = Vec::new();
-        for (name, stats) in &self.properties {
-            if let Some(event) = name.strip_prefix(EVENT_PREFIX) {
-                counts.push(EventCount { event, seeds: stats.exercised, times: stats.occasions });
-            }
-        }
+        let counts = self.log_events.iter();
         counts
+            .map(|(event, &Occurrences { seeds, times })| EventCount { event, seeds, times })
+            .collect()
     }
 
     /// Words the counts for a summary.

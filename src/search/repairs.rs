@@ -6,12 +6,15 @@
 //!   the same in a guard ────────────▶ guard: (property: "p", allow_unexercised: true)
 //! ```
 
-use super::{sweep_account::decided_seeds, verdict::uninjected_faults};
+use super::{
+    sweep_account::decided_seeds,
+    verdict::{Uninjected, uninjected_faults},
+};
 use crate::{
     checkers::{rules, support::selection::short_name},
     engine::faults::{CrashMode, FaultAction, FaultBudget, FaultCondition, FaultRule},
     scenario::{accounting::Account, guard::GuardSettings},
-    search::{floors::rule_of_whole_key, prelude::*},
+    search::prelude::*,
 };
 
 const ONLY_DISCARDED: &str = "each seed with it breaks an assumption, and is discarded: make the \
@@ -22,13 +25,16 @@ pub(super) fn add(
     plan: &Plan,
     (header, stats): (&SweepHeader, &SweepStats),
 ) {
-    for (id, counts) in uninjected_faults(header, stats) {
-        if let Some(id) = rule_of_whole_key(id) {
-            if stats.rules.get(id).is_some_and(|rule| 0 < rule.fired) {
-                account.add_partly_injected_fault(id);
+    for fault in uninjected_faults(header, stats) {
+        let (id, counts) = match fault {
+            Uninjected::Never(id, counts) => (id, counts),
+            Uninjected::NeverWhole(id) => {
+                if stats.rules.get(id).is_some_and(|rule| 0 < rule.fired) {
+                    account.add_partly_injected_fault(id);
+                }
+                continue;
             }
-            continue;
-        }
+        };
         let rule = plan.setup.rules.iter().find(|rule| rule.id == id);
         let help = match stats.is_only_in_discarded_seeds(id) {
             true => Some(ONLY_DISCARDED.to_owned()),

@@ -405,7 +405,7 @@ impl<'a> SummaryWriter<'a> {
     /// Writes the share of the seeds that broke an assumption, and why the sweep ended early.
     fn ending(&mut self) {
         let stats = &self.result.tally;
-        if let discarded @ 1.. = stats.discarded() {
+        if let discarded @ 1.. = stats.discarded {
             let seeds = plural(stats.seeds, "seed");
             let share = percent(discarded as f64 / stats.seeds as f64);
             let reason = stats.reason_for_discarding();

@@ -24,6 +24,7 @@ use super::{
     guard::GuardReport,
     model::withhold_passes,
     quarantine::KnownFailure,
+    requirements::Requirement,
     seeds::{SEEDS_PER_BLOCK, SeedBlocks, Seeds, Slice},
     sweep_stats::FailureSummary,
 };
@@ -38,7 +39,7 @@ use crate::{
     vocabulary::blueprint::coverage::ModelCoverage,
 };
 use serde::{Deserialize, Serialize};
-use std::{ops::ControlFlow, sync::PoisonError};
+use std::ops::ControlFlow;
 
 /// The parameters that identify a sweep. The headers of its shards differ only in `slice`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,9 +76,9 @@ pub struct SweepHeader {
     pub properties: Vec<String>,
     /// The (id, class) of each fault rule, in scenario order.
     pub rules: Vec<(String, String)>,
-    /// Additional coverage requirements.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub floors: Vec<CoverageFloor>,
+    /// The further conditions of a pass, and the exemptions.
+    #[serde(rename = "floors", default, skip_serializing_if = "Vec::is_empty")]
+    pub requirements: Vec<Requirement>,
     /// The known failures that are tolerated until their expiry date.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(alias = "quarantine")]
@@ -87,6 +88,10 @@ pub struct SweepHeader {
 impl SweepHeader {
     pub(crate) fn blocks(&self) -> SeedBlocks<'_> {
         SeedBlocks::of(&self.seeds, &self.protocol, self.properties.iter().map(String::as_str))
+    }
+
+    pub(super) fn floors(&self) -> impl Iterator<Item = &CoverageFloor> {
+        self.requirements.iter().filter_map(Requirement::floor)
     }
 
     /// Returns whether the seeds of this sweep number the near runs of a guard.
@@ -125,7 +130,7 @@ impl SweepHeader {
             },
             properties: properties.map(|property| property.name.to_owned()).collect(),
             rules: rules.map(|rule| (rule.id.clone(), rule.what.class().to_owned())).collect(),
-            floors: CoverageFloor::implied_by(plan),
+            requirements: Requirement::implied_by(plan),
             known: Vec::new(),
         }
     }
@@ -248,6 +253,8 @@ pub struct SweepResult {
     pub failed: Vec<u64>,
     /// How the sweep ended.
     pub ending: SweepStopReason,
+    /// What the runs have reached.
+    pub coverage: SweepCoverage,
 }
 
 /// The maximum number of failing seeds listed. Further ones are only counted.
@@ -285,33 +292,34 @@ fn job_count(params: &SweepParams<'_>, seeds_per_job: u64) -> u64 {
     })
 }
 
+impl SweepParams<'_> {
+    /// Withholds the passes of [`sum_blocks`] that the coverage of its model does not support.
+    pub(crate) fn conclude(&self, result: &mut SweepResult) {
+        let claims_a_pass = self.slice.of <= 1 && self.plan.expect.violations().is_empty();
+        if let Some(model) = result.coverage.model.as_ref().filter(|_| claims_a_pass) {
+            withhold_passes(model, &mut result.tally);
+        }
+    }
+}
+
 /// Runs a sweep, calling `on_block` with the index and statistics of each seed batch, in order.
 pub fn sweep(
     params: &SweepParams<'_>,
     workers: &dyn JobExecutor,
     on_block: &mut dyn FnMut(u64, &SweepStats),
 ) -> SweepResult {
-    let (mut result, SweepCoverage { model, .. }) = sweep_with_coverage(params, workers, on_block);
-    params.conclude(&mut result, model.as_ref());
+    let mut result = sum_blocks(params, workers, on_block);
+    params.conclude(&mut result);
     result
 }
 
-impl SweepParams<'_> {
-    /// Applies the coverage of the model to the result of [`sweep_with_coverage`].
-    pub(crate) fn conclude(&self, result: &mut SweepResult, model: Option<&ModelCoverage>) {
-        let claims_a_pass = self.slice.of <= 1 && self.plan.expect.violations().is_empty();
-        if let Some(model) = model.filter(|_| claims_a_pass) {
-            withhold_passes(model, &mut result.tally);
-        }
-    }
-}
-
-/// Returns the sum of the blocks, and what their runs have reached.
-pub(crate) fn sweep_with_coverage(
+/// Like [`sweep`], but the result is the plain sum of the blocks, as a shard has it. It is no basis
+/// for a verdict until it is concluded.
+pub(crate) fn sum_blocks(
     params: &SweepParams<'_>,
     workers: &dyn JobExecutor,
     on_block: &mut dyn FnMut(u64, &SweepStats),
-) -> (SweepResult, SweepCoverage) {
+) -> SweepResult {
     let plan = params.plan;
     let mut tally = Tally::default();
     let result = run_jobs(params, workers, on_block, &mut tally);
@@ -321,24 +329,22 @@ pub(crate) fn sweep_with_coverage(
         ModelCoverage { risks: risks::of_sweep(plan, &tally, &counts, &has_effect), ..counts }
     });
     let reached_steps = reached_omissions(plan, tally.reached_steps);
-    (result, SweepCoverage { model, reached_steps, guard: None })
+    SweepResult { coverage: SweepCoverage { model, reached_steps, guard: None }, ..result }
 }
 
-/// What the runs of a sweep have reached, for which the released [`SweepResult`] has no field.
-#[derive(Clone, Debug, Default)]
+/// What the runs of a sweep have reached.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SweepCoverage {
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) model: Option<ModelCoverage>,
     /// The omitted steps that a seed has reached. `None` if the scenario omits none, or a shard of an
     /// earlier release does not list them.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reached_steps: Option<Set<String>>,
     /// What the runs before the seeds of a guard have shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) guard: Option<GuardReport>,
 }
-
-/// The tallies of the jobs that have ended but are not yet folded. A job's released result has no
-/// room for one.
-#[expect(clippy::disallowed_types, reason = "each job's tally is taken in job order")]
-type Tallies = std::sync::Mutex<Table<u64, Tally>>;
 
 fn run_jobs(
     params: &SweepParams<'_>,
@@ -350,13 +356,12 @@ fn run_jobs(
     let blocks = blocks_of(params);
     let tally = SweepStats::of(plan);
     let ending = SweepStopReason::Complete;
-    let mut result = SweepResult { tally, failed: Vec::new(), ending };
+    let mut result =
+        SweepResult { tally, failed: Vec::new(), ending, coverage: SweepCoverage::default() };
     let size = seeds_per_job(params, workers.parallelism());
     let jobs_per_block = blocks.size / size;
     let has_cheap_program = plan.catalog.runs_program && plan.catalog.server().is_none();
     let jobs_per_batch = if has_cheap_program { 1 } else { jobs_per_block };
-    let tallies = Tallies::default();
-    let tallies = &|| tallies.lock().unwrap_or_else(PoisonError::into_inner);
     let make_worker = || -> JobFn<'_> {
         let mut worker = Worker::new(plan, catch);
         Box::new(move |job| {
@@ -364,9 +369,7 @@ fn run_jobs(
             let part = job % jobs_per_block;
             worker.uses_fresh_children = plan.catalog.uses_processes() && (block, part) == (0, 0);
             let seeds = blocks.get(block).skip((part * size) as usize).take(size as usize);
-            let result = worker.run_part(job / jobs_per_batch, seeds);
-            tallies().insert(job, std::mem::take(&mut worker.tally));
-            result
+            worker.run_part(job / jobs_per_batch, seeds)
         })
     };
     let jobs = job_count(params, size);
@@ -381,7 +384,7 @@ fn run_jobs(
             on_block(index, &tally);
         }
         result.tally.add(block.tally);
-        total.add(&tallies().remove(&job).unwrap_or_default());
+        total.add(&block.reached);
         let capacity_left = FAILED_MAX.saturating_sub(result.failed.len());
         result.failed.extend(block.failed.into_iter().take(capacity_left));
         let is_unexpected = |fingerprint: &&Fingerprint| {

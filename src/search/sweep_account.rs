@@ -14,6 +14,7 @@ use super::{
     exemptions::{Exemptions, spared_no_seed},
     floors::SeedThreshold,
     reasons,
+    requirements::Requirement,
     sweep::{SweepResult, SweepStopReason},
     verdict::{SweepVerdict, verdict},
 };
@@ -71,11 +72,11 @@ pub(super) fn decided_seeds<'h>(
     let exemptions = Exemptions::of(header, stats);
     header.properties.iter().filter_map(move |name| {
         let counts = stats.properties.get(name).copied().unwrap_or_default();
-        let mut floors = header.floors.iter().filter(|floor| floor.of.as_ref() == Some(name));
+        let mut floors = header.floors().filter(|floor| floor.of.as_ref() == Some(name));
         let needs_no_seed = floors.any(|floor| floor.least == SeedThreshold::Seeds(0));
         // A `Sometimes` rule cannot fail.
         let is_reachability =
-            header.floors.iter().any(|floor| floor.reachability_rule() == Some(name.as_str()));
+            header.requirements.contains(&Requirement::Sometimes { property: name.clone() });
         let is_optional = counts.exercised == 0
             && (needs_no_seed || !header.expect.is_empty() || exemptions.covers(name));
         let is_claimed = !expect.allows(name)

@@ -10,6 +10,8 @@
 //! distributed over threads or machines. Its size grows with the number of properties, rules and
 //! *distinct* failures. Nothing is stored per seed, since any seed can be rerun.
 
+mod written;
+
 use super::{
     fingerprint::PANIC,
     lines::{as_hex, as_text},
@@ -26,8 +28,7 @@ pub const NONDETERMINISM: &str = "nondeterminism";
 
 /// Statistics over a set of seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[serde(rename = "Tally")]
+#[serde(from = "written::Stats", into = "written::Stats")]
 pub struct SweepStats {
     /// How many seeds were run.
     pub seeds: u64,
@@ -39,14 +40,22 @@ pub struct SweepStats {
     /// The number of runs that reached the event limit.
     pub cut_off: u64,
     /// The sum of the hashes of all runs: equal sweeps have equal sums.
-    #[serde(with = "as_hex")]
     pub hashes: u128,
     /// The statistics of each property, by name.
     pub properties: BTreeMap<String, PropertyStats>,
     /// The statistics of each fault rule, by id.
     pub rules: BTreeMap<String, RuleStats>,
+    /// For a rule that selects several occurrences or nodes, each seed in which all of them fired.
+    pub whole_rules: BTreeMap<String, RuleStats>,
+    /// The number of seeds that broke an assumption, or stored nothing in real servers.
+    pub discarded: u64,
+    /// The injections in those seeds, which do not count in `rules`.
+    pub discarded_rules: BTreeMap<String, RuleStats>,
+    /// The successful requests. `None` unless the nodes are real servers.
+    pub successes: Option<Occurrences>,
+    /// The events in the logs of real servers, by name.
+    pub log_events: BTreeMap<String, Occurrences>,
     /// The failures, by fingerprint. They are serialized as separate lines.
-    #[serde(skip)]
     pub failures: BTreeMap<Fingerprint, FailureSummary>,
 }
 
@@ -83,6 +92,40 @@ pub struct RuleStats {
     pub effects: u64,
 }
 
+impl RuleStats {
+    /// Records the counts of one seed.
+    pub(super) fn record(&mut self, RuleCounts { armed, refused, fired, effects }: RuleCounts) {
+        self.add(Self { effective: u64::from(effects > 0), armed, refused, fired, effects });
+    }
+
+    fn add(&mut self, other: Self) {
+        self.effective += other.effective;
+        self.armed += other.armed;
+        self.refused += other.refused;
+        self.fired += other.fired;
+        self.effects += other.effects;
+    }
+}
+
+/// How often something has occurred.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Occurrences {
+    pub(crate) seeds: u64,
+    pub(crate) times: u64,
+}
+
+impl Occurrences {
+    /// Records the count of one seed.
+    pub(super) fn record(&mut self, times: u64) {
+        self.add(Self { seeds: u64::from(times > 0), times });
+    }
+
+    fn add(&mut self, other: Self) {
+        self.seeds += other.seeds;
+        self.times += other.times;
+    }
+}
+
 /// A summary of the failures with one fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -112,6 +155,14 @@ impl SweepStats {
         }
     }
 
+    /// Returns all counts of properties and of rules, under the names that they have in shards.
+    pub(super) fn written_counts(
+        &self,
+    ) -> (BTreeMap<String, PropertyStats>, BTreeMap<String, RuleStats>) {
+        let written::Stats { properties, rules, .. } = self.clone().into();
+        (properties, rules)
+    }
+
     /// Returns whether a seed has not returned.
     pub(crate) fn has_hang(&self) -> bool {
         self.failures.values().any(|failure| is_hang(&failure.sentence))
@@ -131,12 +182,7 @@ impl SweepStats {
 
     /// Records one seed's counts for one fault rule.
     pub(super) fn record_rule(&mut self, id: &str, counts: RuleCounts) {
-        let stats = entry(&mut self.rules, id);
-        stats.effective += u64::from(counts.effects > 0);
-        stats.armed += counts.armed;
-        stats.refused += counts.refused;
-        stats.fired += counts.fired;
-        stats.effects += counts.effects;
+        entry(&mut self.rules, id).record(counts);
     }
 
     /// Records a failure of one seed.
@@ -187,13 +233,21 @@ impl SweepStats {
             stats.unknown += counts.unknown;
             stats.occasions += counts.occasions;
         }
-        for (id, counts) in other.rules {
-            let stats = entry(&mut self.rules, &id);
-            stats.effective += counts.effective;
-            stats.armed += counts.armed;
-            stats.refused += counts.refused;
-            stats.fired += counts.fired;
-            stats.effects += counts.effects;
+        self.discarded += other.discarded;
+        for (own, others) in [
+            (&mut self.rules, other.rules),
+            (&mut self.whole_rules, other.whole_rules),
+            (&mut self.discarded_rules, other.discarded_rules),
+        ] {
+            for (id, counts) in others {
+                own.entry(id).or_default().add(counts);
+            }
+        }
+        if let Some(successes) = other.successes {
+            self.successes.get_or_insert_default().add(successes);
+        }
+        for (event, counts) in other.log_events {
+            self.log_events.entry(event).or_default().add(counts);
         }
         for (fingerprint, failure) in other.failures {
             self.add_failure(fingerprint, failure);
@@ -214,7 +268,7 @@ impl Fingerprint {
 }
 
 /// Returns the entry for `name`, allocating the key only if it must be inserted.
-fn entry<'t, T: Default>(table: &'t mut BTreeMap<String, T>, name: &str) -> &'t mut T {
+pub(super) fn entry<'t, T: Default>(table: &'t mut BTreeMap<String, T>, name: &str) -> &'t mut T {
     if !table.contains_key(name) {
         table.insert(name.to_owned(), T::default());
     }

@@ -15,7 +15,7 @@ use super::{
     exemptions::Exemptions,
     fingerprint::PANIC,
     floors::CoverageFloor,
-    floors::rule_of_whole_key,
+    requirements::Requirement,
     sweep::{SweepHeader, SweepResult, SweepStopReason},
     sweep_stats::{NONDETERMINISM, RuleStats, SweepStats},
 };
@@ -269,8 +269,7 @@ fn is_located_in(panic: &str, prefixes: &[&str]) -> bool {
 /// Describes the first property or fault rule that too few seeds exercised. A property's own
 /// threshold overrides the general one.
 fn describe_low_coverage(header: &SweepHeader, stats: &SweepStats) -> Option<String> {
-    let is_named =
-        |name: &String| header.floors.iter().any(|floor| floor.of.as_ref() == Some(name));
+    let is_named = |name: &String| header.floors().any(|floor| floor.of.as_ref() == Some(name));
     let exemptions = Exemptions::of(header, stats);
     let to_hold = header.properties.iter().filter(|name| {
         header.expect.is_empty()
@@ -278,14 +277,12 @@ fn describe_low_coverage(header: &SweepHeader, stats: &SweepStats) -> Option<Str
             && !exemptions.covers(name)
             && !exemptions.guards_another(name)
     });
-    let general = header.floors.iter().filter(|floor| floor.of.is_none());
+    let general = header.floors().filter(|floor| floor.of.is_none());
     let general = general.map(|floor| floor.least.of(stats.seeds)).max();
     let general = general.unwrap_or(header.exercised_min);
     let of_properties = to_hold.map(|property| (property, general));
-    let named = header
-        .floors
-        .iter()
-        .filter_map(|floor| Some((floor.of.as_ref()?, floor.least.of(stats.seeds))));
+    let named =
+        header.floors().filter_map(|floor| Some((floor.of.as_ref()?, floor.least.of(stats.seeds))));
     of_properties.chain(named).find_map(|(name, minimum)| {
         let exercised = match CoverageFloor::seen(name, stats) {
             None if header.properties.contains(name) => 0,
@@ -301,29 +298,49 @@ fn describe_low_coverage(header: &SweepHeader, stats: &SweepStats) -> Option<Str
     })
 }
 
-/// Returns the faults that the sweep had to inject, and did not. A floor that names the fault itself
-/// overrides this requirement.
+/// A fault that a sweep had to inject, and did not.
+pub(super) enum Uninjected<'a> {
+    Never(&'a str, RuleStats),
+    /// No seed has injected it at all of its occurrences and nodes.
+    NeverWhole(&'a str),
+}
+
+/// Returns the faults that the sweep had to inject, and did not. A floor that names a fault overrides
+/// the need to inject it once.
 pub(super) fn uninjected_faults<'h>(
     header: &'h SweepHeader,
     stats: &'h SweepStats,
-) -> impl Iterator<Item = (&'h str, RuleStats)> {
-    let by_floor = header.floors.iter().filter_map(|floor| {
-        let id = floor.injected_fault()?;
-        (floor.least.of(stats.seeds) <= stats.seeds || is_skipped(stats, id)).then_some(id)
+) -> impl Iterator<Item = Uninjected<'h>> {
+    let never = |id: &'h str| {
+        let counts = *stats.rules.get(id)?;
+        let has_floor = header.floors().any(|it| it.of.as_deref() == Some(id));
+        let is_untested = counts.fired == 0 || stats.is_only_in_discarded_seeds(id);
+        (is_untested && !has_floor).then_some(Uninjected::Never(id, counts))
+    };
+    let required = header.requirements.iter().filter_map(move |requirement| match requirement {
+        Requirement::Injected { fault, seeds_min }
+            if *seeds_min <= stats.seeds || is_skipped(stats, fault) =>
+        {
+            never(fault)
+        }
+        Requirement::InjectedWhole { fault } => {
+            (stats.whole_rules.get(fault)?.fired == 0).then_some(Uninjected::NeverWhole(fault))
+        }
+        _ => None,
     });
-    // A fault that is left to chance has no floor, because it may never have its chance. Nor has any
+    // A fault that is left to chance is not required, because it may never have its chance. Nor is any
     // fault of a scenario that expects a violation.
-    let has_floor = |id: &str| header.floors.iter().any(|it| it.injected_fault() == Some(id));
+    let is_required = |id: &str| {
+        header
+            .requirements
+            .iter()
+            .any(|it| matches!(it, Requirement::Injected { fault, .. } if fault == id))
+    };
     let covers_chance = SKIPPED_FAULT_SEEDS_MIN <= stats.seeds;
     let by_chance = header.rules.iter().map(|(id, _)| id.as_str()).filter(move |id| {
-        covers_chance && !Chaos::is_rule_id(id) && !has_floor(id) && is_skipped(stats, id)
+        covers_chance && !Chaos::is_rule_id(id) && !is_required(id) && is_skipped(stats, id)
     });
-    by_floor.chain(by_chance).filter_map(|id| {
-        let counts = *stats.rules.get(id)?;
-        let has_own_floor = header.floors.iter().any(|it| it.of.as_deref() == Some(id));
-        let is_untested = counts.fired == 0 || stats.is_only_in_discarded_seeds(id);
-        (is_untested && !has_own_floor).then_some((id, counts))
-    })
+    required.chain(by_chance.filter_map(never))
 }
 
 /// Returns whether the budget has skipped a fault, or assumptions have discarded the runs with it.
@@ -333,14 +350,16 @@ fn is_skipped(stats: &SweepStats, id: &str) -> bool {
 }
 
 fn uninjected_fault(header: &SweepHeader, stats: &SweepStats) -> Option<String> {
-    let (id, counts) = uninjected_faults(header, stats).next()?;
-    if let Some(id) = rule_of_whole_key(id) {
-        return Some(format!(
-            "the fault `{id}` fired at all of its occurrences and nodes in none of {}: this sweep \
-             proves nothing about the others",
-            plural(stats.seeds, "seed")
-        ));
-    }
+    let (id, counts) = match uninjected_faults(header, stats).next()? {
+        Uninjected::Never(id, counts) => (id, counts),
+        Uninjected::NeverWhole(id) => {
+            return Some(format!(
+                "the fault `{id}` fired at all of its occurrences and nodes in none of {}: this sweep \
+                 proves nothing about the others",
+                plural(stats.seeds, "seed")
+            ));
+        }
+    };
     if stats.is_only_in_discarded_seeds(id) {
         return Some(format!(
             "the protocol's assumptions discard every seed with the fault `{id}`: this sweep proves \
@@ -361,7 +380,7 @@ fn guard_without_faults(
     seeds: u64,
 ) -> Option<String> {
     let unfired = exemptions.unfired_random_faults();
-    let mut named = header.floors.iter().filter_map(|floor| floor.of.as_deref());
+    let mut named = header.floors().filter_map(|floor| floor.of.as_deref());
     if unfired.is_empty() || named.any(|name| unfired.contains(&name)) {
         return None;
     }
@@ -380,6 +399,7 @@ mod tests {
         fingerprint::Fingerprint,
         quarantine::KnownFailure,
         seeds::{Seeds, Slice},
+        sweep::SweepCoverage,
         sweep_stats::{FailureSummary, PropertyStats},
     };
 
@@ -402,7 +422,7 @@ mod tests {
             exercised_min: 3,
             properties: vec!["p".to_owned(), "q".to_owned()],
             rules: Vec::new(),
-            floors: Vec::new(),
+            requirements: Vec::new(),
             known: Vec::new(),
         }
     }
@@ -427,7 +447,12 @@ mod tests {
     }
 
     fn sweep_result(tally: &SweepStats) -> SweepResult {
-        SweepResult { tally: tally.clone(), failed: Vec::new(), ending: SweepStopReason::Complete }
+        SweepResult {
+            tally: tally.clone(),
+            failed: Vec::new(),
+            ending: SweepStopReason::Complete,
+            coverage: SweepCoverage::default(),
+        }
     }
 
     #[test]
@@ -459,8 +484,9 @@ mod tests {
     fn general_floor_applies_only_without_expected_violations() {
         let tested = sweep_result(&tally([5, 2, 0], [9, 0, 0]));
         let with = |expect: &[&str], floor: &str| {
-            let floors = vec![floor.parse().expect("the minimum run count parses")];
-            verdict(&SweepHeader { floors, ..head(expect) }, &tested).word()
+            let floors =
+                vec![Requirement::Floor(floor.parse().expect("the minimum run count parses"))];
+            verdict(&SweepHeader { requirements: floors, ..head(expect) }, &tested).word()
         };
         for (floor, word) in [("5", "as_expected"), ("6", "as_expected"), ("p=5", "as_expected")] {
             assert_eq!(with(&["p"], floor), word, "{floor}");
@@ -470,21 +496,24 @@ mod tests {
         assert_eq!(with(&["p"], "somebody=5"), "as_expected");
         let tested = sweep_result(&tally([5, 0, 0], [9, 0, 0]));
         let all_hold = |floor: &str| {
-            let floors = vec![floor.parse().expect("the minimum run count parses")];
-            verdict(&SweepHeader { floors, ..head(&[]) }, &tested).word()
+            let floors =
+                vec![Requirement::Floor(floor.parse().expect("the minimum run count parses"))];
+            verdict(&SweepHeader { requirements: floors, ..head(&[]) }, &tested).word()
         };
         assert_eq!((all_hold("5"), all_hold("6")), ("as_expected", "inconclusive"));
         assert_eq!((all_hold("50%"), all_hold("60%")), ("as_expected", "inconclusive"));
         let tested = sweep_result(&tally([2, 0, 0], [9, 0, 0]));
-        let floors = vec!["2".parse().expect("the minimum run count parses")];
-        let word = verdict(&SweepHeader { floors, ..head(&[]) }, &tested).word();
+        let floors = vec![Requirement::Floor("2".parse().expect("the minimum run count parses"))];
+        let word = verdict(&SweepHeader { requirements: floors, ..head(&[]) }, &tested).word();
         assert_eq!(word, "as_expected", "--require-exercised overrides the scenario's minimum");
         let named = |floors: &[&str]| {
             let floors = floors
                 .iter()
-                .map(|floor| floor.parse().expect("the minimum run count parses"))
+                .map(|floor| {
+                    Requirement::Floor(floor.parse().expect("the minimum run count parses"))
+                })
                 .collect();
-            verdict(&SweepHeader { floors, ..head(&[]) }, &tested).word()
+            verdict(&SweepHeader { requirements: floors, ..head(&[]) }, &tested).word()
         };
         assert_eq!(
             named(&["p=2"]),

@@ -118,7 +118,7 @@ fn merge_accepts_any_subset_of_shards_and_lists_the_missing_ones() {
         (slice.replace('/', "_"), String::from_utf8(output.stdout).unwrap())
     };
     let shards = ["1/4", "2/4", "3/4", "4/4"].map(shard);
-    let missing = |files: &[(String, String)]| merge(files).unwrap().sweeps[0].0.missing.concat();
+    let missing = |files: &[(String, String)]| merge(files).unwrap().sweeps[0].missing.concat();
     for subset in 1..16 {
         let files = (0..4).filter(|index| subset >> index & 1 == 1);
         let files: Vec<_> = files.map(|index| shards[index].clone()).collect();

@@ -4,7 +4,7 @@
 //!   --boundary PATH=LOW..HIGH ──▶ failing │ passing ══ sweep --set PATH=VALUE
 //! ```
 
-use crate::why::commands::{json, shell, stdout};
+use crate::why::commands::{json, scratch, shell, stdout};
 
 const SWEEP: &str = "splitbrain sweep a_paused_holder_writes_late -n 20";
 
@@ -73,6 +73,33 @@ fn a_range_without_a_boundary_is_reported_as_all_failing_or_all_passing() {
         let output = shell(&format!("{SWEEP} --boundary {range}"));
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         assert!(String::from_utf8(output.stdout).unwrap().contains(text), "{range}");
+    }
+}
+
+#[test]
+fn a_value_at_which_a_handler_never_ends_does_not_count_as_passing() {
+    let scenario = r#"Scenario(
+        title: "A handler outlasts the run",
+        protocol: System(
+            databases: {"db": (tables: {"t": (key: "n")})},
+            services: {"api": (database: "db", handlers: [
+                (on: Request("go"), do: [Insert("t", {"x": 1}), Reply]),
+                (on: Request("slow"), do: [Compute(Fixed("1min")), Reply]),
+            ])},
+        ),
+        workload: Calls([
+            (to: "api.go", think: "10ms", operations_max: 10, fields: {"n": Unique}),
+            (to: "api.slow", think: "4s", operations_max: 1),
+        ]),
+        checks: [Rules({"r": AtMostOnce(event: "t.inserted", per: "n")})],
+        run: (for: "5s", quiet_tail: "1s"),
+    )"#;
+    let path = scratch("a_handler_outlasts_the_run.ron");
+    std::fs::write(&path, scenario).unwrap();
+
+    for flags in ["", "--boundary run.for=4s..5s"] {
+        let output = shell(&format!("splitbrain sweep '{}' -n 10 {flags}", path.display()));
+        assert_eq!(output.status.code(), Some(3), "{flags}: {output:?}");
     }
 }
 

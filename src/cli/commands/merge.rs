@@ -11,9 +11,7 @@
 //! sweep, in every format. Missing or stopped shards are reported: a failure still counts, but
 //! without one the result is inconclusive.
 
-use super::sweep::{
-    add_coverage, end_line, guards::warn_of_skipped_runs, screen::Screens, verdict_code,
-};
+use super::sweep::{add_coverage, guards::warn_of_skipped_runs, screen::Screens, verdict_code};
 use crate::{
     cli::{
         Format,
@@ -30,9 +28,8 @@ use crate::{
     },
     scenario::accounting::Account,
     search::{
-        lines::{SweepLine, block_lines},
+        lines::{block_lines, end_line, header_line},
         merge::{self, MergedFiles, MergedSweep},
-        sweep::SweepCoverage,
         sweep_account::{self, UnknownBlocks},
         sweep_stats::SweepStats,
     },
@@ -88,24 +85,23 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
     let mut screens = Screens::new(environment, merged.len() + unreached.len(), arguments.verbose);
     let mut suites = Vec::new();
     let mut summary = Summary::default();
-    let later = merged.iter().skip(1).map(|(sweep, _)| variant_name(&sweep.head));
+    let later = merged.iter().skip(1).map(|sweep| variant_name(&sweep.head));
     let later: Vec<String> = later.chain(unreached.iter().cloned()).collect();
-    for (index, (sweep, coverage)) in merged.iter().enumerate() {
+    for (index, sweep) in merged.iter().enumerate() {
         if environment.format == Format::Jsonl {
             let followed_by = if index == 0 { &later[..] } else { &[] };
-            let header = SweepLine::Header(Box::new(sweep.head.clone()));
-            environment.print(&header.write_header(followed_by, uses_server));
-            print_results(environment, sweep, coverage);
+            environment.print(&header_line(&sweep.head, followed_by, uses_server));
+            print_results(environment, sweep);
         }
         for missing in &sweep.missing {
             environment.eprint(&format!("note: {}: {missing}\n", sweep.head.scenario));
         }
-        warn_of_skipped_runs(environment, &sweep.head, coverage.guard.as_ref());
+        warn_of_skipped_runs(environment, &sweep.head, sweep.swept.coverage.guard.as_ref());
         // With the scenario, the reports would run the failing seed again.
         let can_rerun = !lacks_server && !sweep.swept.tally.has_hang();
         let plan = if can_rerun { reload_plan(environment, &sweep.head) } else { None };
         let mut account = account(plan.as_ref(), sweep);
-        add_coverage(&mut account, coverage.clone(), (&sweep.head, &sweep.swept), plan.as_ref());
+        add_coverage(&mut account, (&sweep.head, &sweep.swept), plan.as_ref());
         screens.add(plan.as_ref(), (&sweep.head, &sweep.swept), &account);
         let sweep_code = verdict_code(&sweep.head, &sweep.swept);
         summary.add_sweep(&sweep.head, &sweep.swept, sweep_code);
@@ -149,15 +145,11 @@ fn unreached_suite(name: &str) -> CiSuite {
     CiSuite::without_seeds(name, vec![CiCase { name: "expectation".to_owned(), line: 1, outcome }])
 }
 
-fn print_results(
-    environment: &Environment<'_>,
-    MergedSweep { blocks, swept, .. }: &MergedSweep,
-    coverage: &SweepCoverage,
-) {
+fn print_results(environment: &Environment<'_>, MergedSweep { blocks, swept, .. }: &MergedSweep) {
     let mut sum = SweepStats::default();
     for (block, tally) in blocks {
         environment.print(&block_lines(*block, tally));
         sum.add(tally.clone());
     }
-    environment.print(&end_line(swept.ending, blocks.len() as u64, sum, coverage));
+    environment.print(&end_line(swept.ending, blocks.len() as u64, sum, &swept.coverage));
 }

@@ -49,14 +49,12 @@ use crate::{
     search::{
         floors::CoverageFloor,
         guard::{GuardReport, Swept, run_pinned},
-        lines::{SweepLine, block_lines},
+        lines::{block_lines, end_line, header_line},
         model::add_to_account,
         quarantine::Day,
+        requirements::Requirement,
         seeds::{Seeds, Slice},
-        sweep::{
-            SweepCoverage, SweepParams, SweepResult, SweepStopReason, WorkerStopReason,
-            sweep_with_coverage,
-        },
+        sweep::{SweepParams, SweepResult, SweepStopReason, WorkerStopReason, sum_blocks},
         sweep_account::{self, UnknownBlocks},
         sweep_stats::SweepStats,
         verdict::{SweepVerdict, verdict},
@@ -253,8 +251,7 @@ fn load_cases(
                 let head = SweepHeader {
                     sets: sets.clone(),
                     variation: variation.clone(),
-                    floors: [options.floors.clone(), CoverageFloor::implied_by(&file.plan)]
-                        .concat(),
+                    requirements: Requirement::all(&options.floors, &file.plan),
                     known: options.quarantined(&file.path),
                     ..SweepHeader::new(&file.plan, scenario, seeds, options.slice)
                 };
@@ -282,7 +279,7 @@ fn load_cases(
 fn keep_first_seed(head: &mut SweepHeader) {
     head.seeds = Seeds::List(vec![1]);
     head.violated_min = head.violated_min.min(1);
-    head.floors.clear();
+    head.requirements.clear();
 }
 
 fn deadline(limit: Duration) -> Deadline {
@@ -301,7 +298,7 @@ fn dry_run(environment: &Environment<'_>, cases: &[ScenarioVariant]) -> Code {
                     plural(head.blocks().count(), "block")
                 )
             }
-            Format::Json | Format::Jsonl => SweepLine::Header(Box::new(head.clone())).write(),
+            Format::Json | Format::Jsonl => header_line(head, &[], false),
         };
         environment.print(&text);
     }
@@ -452,17 +449,21 @@ impl SweepSession<'_> {
             known: &head.known,
             catch: &|function| catch_panic(function),
         };
-        let (mut swept, coverage) =
-            sweep_with_coverage(&order, &Copying(&threads, so_far), &mut on_block);
-        let coverage = SweepCoverage { guard, ..coverage };
+        let mut swept = sum_blocks(&order, &Copying(&threads, so_far), &mut on_block);
+        swept.coverage.guard = guard;
         progress.bar.finish_and_clear();
         if is_jsonl {
-            self.environment.print(&end_line(swept.ending, blocks, swept.tally.clone(), &coverage));
+            self.environment.print(&end_line(
+                swept.ending,
+                blocks,
+                swept.tally.clone(),
+                &swept.coverage,
+            ));
         }
-        order.conclude(&mut swept, coverage.model.as_ref());
+        order.conclude(&mut swept);
         let mut account =
             sweep_account::of_sweep(&file.plan, (head, &swept), &unknown, order.catch);
-        add_coverage(&mut account, coverage, (head, &swept), Some(&file.plan));
+        add_coverage(&mut account, (head, &swept), Some(&file.plan));
         (swept, account)
     }
 }
@@ -470,9 +471,8 @@ impl SweepSession<'_> {
 /// Prints the first JSONL record of a sweep, if that is the format.
 fn print_header(environment: &Environment<'_>, head: &SweepHeader, followed_by: &[String]) {
     if environment.format == Format::Jsonl {
-        let header = SweepLine::Header(Box::new(head.clone()));
         let uses_server = environment.registry.server().is_some();
-        environment.print(&header.write_header(followed_by, uses_server));
+        environment.print(&header_line(head, followed_by, uses_server));
     }
 }
 
@@ -482,23 +482,13 @@ fn add_not_started(summary: &mut Summary, names: &[String]) {
     }
 }
 
-/// Returns the final JSONL record of a sweep. `counts` is the sum of its blocks.
-pub(crate) fn end_line(
-    ending: SweepStopReason,
-    blocks: u64,
-    counts: SweepStats,
-    coverage: &SweepCoverage,
-) -> String {
-    SweepLine::End { ending, blocks, counts }.write_end(coverage)
-}
-
 /// Adds to a sweep's account what its runs have reached.
 pub(crate) fn add_coverage(
     account: &mut Account,
-    coverage: SweepCoverage,
     (head, swept): (&SweepHeader, &SweepResult),
     plan: Option<&Plan>,
 ) {
+    let coverage = swept.coverage.clone();
     let has_passed = verdict(head, swept) == SweepVerdict::AsExpected && swept.tally.seeds > 0;
     if let Some(plan) = plan.filter(|_| has_passed) {
         account.add_omitted_steps(plan, coverage.reached_steps.as_ref());

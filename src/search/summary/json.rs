@@ -57,7 +57,7 @@ pub(crate) fn accounted_json(
         "verdict": verdict.word(),
         "why": verdict.why(),
         "counts": stats,
-        "discarded": stats.discarded(),
+        "discarded": stats.discarded,
         "failures": failures,
         "failing_share_max": bound.map(Bound::share),
         "failing_share_max_by_property": Value::Object(bounds.collect()),

@@ -28,8 +28,8 @@ use crate::{
     scenario::model::Expect,
     search::{
         boundary::{Boundary, find_boundaries},
-        floors::CoverageFloor,
         guard::run_pinned,
+        requirements::Requirement,
         scale::Scale,
         summary::{program_flags, reproduce_command, smallest_failing_seed, to_json},
         sweep::{SweepParams, SweepResult, SweepStopReason, sweep},
@@ -173,7 +173,7 @@ impl Search<'_> {
         let head = SweepHeader {
             sets,
             variation,
-            floors: [options.floors.clone(), CoverageFloor::implied_by(plan)].concat(),
+            requirements: Requirement::all(&options.floors, plan),
             known: options.quarantined(path),
             ..SweepHeader::new(
                 plan,

@@ -7,7 +7,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the watchdog's thread reads the copy")]
 
-use super::{add_not_started, end_line, exit_code, print_header, screen::Screens};
+use super::{add_not_started, exit_code, print_header, screen::Screens};
 use crate::{
     cli::{
         Format,
@@ -23,7 +23,7 @@ use crate::{
         block::SeedBatchResult,
         fingerprint::Fingerprint,
         guard::Swept,
-        lines::block_lines,
+        lines::{block_lines, end_line},
         sweep::{
             FAILED_MAX, JobExecutor, JobFn, SweepCoverage, SweepResult, SweepStopReason,
             WorkerStopReason,
@@ -174,7 +174,8 @@ impl HangReport<'_, '_> {
             );
             self.environment.print(&lines);
         }
-        let swept = SweepResult { tally: of_blocks, failed, ending };
+        let swept =
+            SweepResult { tally: of_blocks, failed, ending, coverage: SweepCoverage::default() };
         self.environment.ci.add(vec![CiSuite::from_sweep(
             head,
             &swept,

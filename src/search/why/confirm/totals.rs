@@ -10,7 +10,7 @@ use super::{
     super::{CommandResult, Evidence, Observation, Scope, Seeds, rates::FAILURES_MIN},
     FixStatus, FixValidation,
 };
-use crate::{base::table::Table, scenario::plan::Plan, search::floors::CoverageFloor};
+use crate::{base::table::Table, scenario::plan::Plan, search::requirements::Requirement};
 
 /// The percentage of the baseline's successful operations, and of its occasions to violate the
 /// property, that a fix must keep. It is low because a real fix, such as synchronous replication,
@@ -39,7 +39,7 @@ pub(super) struct Exemptions {
 #[derive(Default)]
 pub(super) struct Requirements {
     general: u64,
-    floors: Vec<CoverageFloor>,
+    implied: Vec<Requirement>,
     /// The properties that need no seed, unless none of their group has one.
     not_applicable: Vec<&'static str>,
     groups: Vec<Vec<&'static str>>,
@@ -52,7 +52,7 @@ impl Requirements {
         if let Some(guard) = plan.guard() {
             return Self {
                 general: if guard.settings.allow_unexercised { 0 } else { plan.sweep.exercised },
-                floors: CoverageFloor::implied_by(plan),
+                implied: Requirement::implied_by(plan),
                 guarded: Some(guard.property().to_owned()),
                 ..Self::default()
             };
@@ -61,7 +61,7 @@ impl Requirements {
         exemptions.retain(|exemption| !exemption.is_named);
         Self {
             general: plan.sweep.exercised,
-            floors: CoverageFloor::implied_by(plan),
+            implied: Requirement::implied_by(plan),
             not_applicable: exemptions.iter().map(|exemption| exemption.property).collect(),
             groups: plan.wholly_exempt(&exemptions),
             guarded: None,
@@ -69,7 +69,11 @@ impl Requirements {
     }
 
     fn minimum(&self, property: &str, seeds: u64) -> u64 {
-        let own = self.floors.iter().find(|floor| floor.of.as_deref() == Some(property));
+        let own = self
+            .implied
+            .iter()
+            .filter_map(Requirement::floor)
+            .find(|floor| floor.of.as_deref() == Some(property));
         let is_needed = self.guarded.as_ref().is_none_or(|guarded| guarded == property);
         own.map_or(if is_needed { self.general } else { 0 }, |floor| floor.least.of(seeds))
     }
