@@ -6,9 +6,7 @@
 //!    └─ describe: "the crash of p1"
 //! ```
 //!
-//! Scenario and engine have separate types because files use node names, and the engine uses ids. Both
-//! enums are released, so neither gains a variant: a new fault gets a section of its own in the
-//! scenario, like `crash_images`.
+//! Scenario and engine have separate types because files use node names, and the engine uses ids.
 
 use super::{
     model::{DurationSpec, Fault, Group, TargetNode},

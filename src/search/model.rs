@@ -5,8 +5,7 @@
 //!                                        └─▶ warnings
 //! ```
 //!
-//! The released statistics can gain no field, so the coverage travels beside them. A shard has too
-//! few seeds to show that something never happens; `merge` decides that.
+//! A shard has too few seeds to show that something never happens; `merge` decides that.
 
 use super::prelude::*;
 use crate::{

@@ -14,10 +14,7 @@
 //!
 //! Limits: 1,000 cells per study and eight series per chart.
 
-mod labels;
 mod model;
-
-pub(super) use labels::Labels;
 
 use super::{
     closed_forms::{self, ClosedForm},
@@ -68,8 +65,9 @@ pub enum BaseScenario {
 /// One dimension of the parameter grid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Axis {
-    /// The name used in tables and charts.
+    /// The name used in tables, and in charts if there is no label.
     pub name: String,
+    pub label: Option<String>,
     /// The values along the axis. Never empty.
     pub points: Vec<AxisValue>,
 }
@@ -96,8 +94,9 @@ pub struct Edit {
 
 /// A named metric to measure for every combination of settings.
 pub struct Measure {
-    /// The name used in tables and charts.
+    /// The name used in tables, and in charts if there is no label.
     pub name: String,
+    pub label: Option<String>,
     /// The definition of the metric.
     pub metric: &'static MetricEntry,
     /// The syntax node of the metric and its options.
@@ -256,7 +255,11 @@ impl StudyParser<'_> {
                     .map(|((path, _), pair)| self.edit(path, &pair.items()[1]));
                 AxisValue { label: variant.name.clone(), edits: edits.collect() }
             });
-            axes.push(Axis { name: axis.name.clone(), points: points.collect() });
+            axes.push(Axis {
+                name: axis.name.clone(),
+                label: axis.label.clone(),
+                points: points.collect(),
+            });
         }
         axes
     }
@@ -269,7 +272,11 @@ impl StudyParser<'_> {
                 let label = value.string(self.text).unwrap_or(value.text(self.text));
                 AxisValue { label: label.to_owned(), edits: vec![self.edit(&axis.path, value)] }
             });
-            axes.push(Axis { name: axis.name.clone(), points: points.collect() });
+            axes.push(Axis {
+                name: axis.name.clone(),
+                label: axis.label.clone(),
+                points: points.collect(),
+            });
         }
         axes
     }
@@ -331,7 +338,13 @@ impl StudyParser<'_> {
             };
             let name = measure.name.clone();
             let closed_form = form.flatten();
-            measures.push(Measure { name, metric, node: metric_node, closed_form });
+            measures.push(Measure {
+                name,
+                label: measure.label.clone(),
+                metric,
+                node: metric_node,
+                closed_form,
+            });
         }
         measures
     }

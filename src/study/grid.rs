@@ -238,6 +238,7 @@ mod tests {
     #[test]
     fn a_grid_has_every_combination_once_and_one_cell_without_axes() {
         let axis = |points: usize| Axis {
+            label: None,
             name: String::new(),
             points: (0..points)
                 .map(|_| AxisValue { label: String::new(), edits: vec![] })

@@ -21,7 +21,7 @@ mod staleness;
 
 use super::{
     estimate::{Samples, SeedSample, Statistic},
-    observed::{Observations, RunObservations},
+    observed::RunObservations,
 };
 use crate::{
     base::{
@@ -92,37 +92,13 @@ type SampleFn = dyn Fn(&RunObservations<'_>, &mut Vec<u64>) -> SeedSample + Send
 pub struct Metric {
     /// The statistic that aggregates the samples.
     pub statistic: Statistic,
-    source: SampleSource,
-}
-
-enum SampleSource {
-    Run(Box<SampleFn>),
-    LeaderDowntimes,
+    sample: Box<SampleFn>,
 }
 
 impl Metric {
     /// Appends the sample of one run to `samples`.
-    ///
-    /// [`RunObservations`] has no leader downtimes, so their metrics get an empty sample. Measure
-    /// them with [`run`](super::run::run).
     pub fn sample(&self, run: &RunObservations<'_>, samples: &mut Samples) {
-        let pair = match &self.source {
-            SampleSource::Run(sample) => sample(run, &mut samples.values),
-            SampleSource::LeaderDowntimes => SeedSample::default(),
-        };
-        samples.pairs.push(pair);
-    }
-
-    /// Like [`Self::sample`], for every metric.
-    pub(crate) fn sample_from(&self, observations: &Observations<'_>, samples: &mut Samples) {
-        let SampleSource::LeaderDowntimes = self.source else {
-            return self.sample(&observations.run, samples);
-        };
-        let downtimes = observations.leader_downtimes.iter().map(|downtime| downtime.as_nanos());
-        if matches!(self.statistic, Statistic::Quantile(_)) {
-            samples.values.extend(downtimes.clone());
-        }
-        samples.pairs.push(SeedSample { of: downtimes.len() as u64, sum: downtimes.sum() });
+        samples.pairs.push((self.sample)(run, &mut samples.values));
     }
 }
 
@@ -346,8 +322,7 @@ pub const ALL: &[MetricEntry] = &[
                   or the end of the run",
         build: |text, named, _| {
             let QuantileArgs { at } = named.decode(text)?;
-            let statistic = Statistic::Quantile(fraction(at));
-            Ok(Metric { statistic, source: SampleSource::LeaderDowntimes })
+            Ok(quantile_metric(at, |run, values| values.extend(leader_downtimes(run))))
         },
     },
     MetricEntry {
@@ -356,7 +331,10 @@ pub const ALL: &[MetricEntry] = &[
         summary: "the mean time from a Raft leader's crash until the next election or the end of the run",
         build: |text, named, _| {
             named.decode::<NoOptions>(text)?;
-            Ok(Metric { statistic: Statistic::Mean, source: SampleSource::LeaderDowntimes })
+            Ok(ratio_metric(Statistic::Mean, |run| SeedSample {
+                sum: leader_downtimes(run).sum(),
+                of: run.leader_downtimes.len() as u64,
+            }))
         },
     },
     MetricEntry {
@@ -499,7 +477,7 @@ fn ratio_metric(
     statistic: Statistic,
     sample: impl Fn(&RunObservations<'_>) -> SeedSample + Send + Sync + 'static,
 ) -> Metric {
-    Metric { statistic, source: SampleSource::Run(Box::new(move |run, _| sample(run))) }
+    Metric { statistic, sample: Box::new(move |run, _| sample(run)) }
 }
 
 fn per_operation(count: impl Fn(&RunObservations<'_>) -> u64 + Send + Sync + 'static) -> Metric {
@@ -527,6 +505,10 @@ fn lags(run: &RunObservations<'_>) -> impl Iterator<Item = u64> {
     run.effect_lags.iter().chain(run.copy_lags).map(|lag| lag.as_nanos())
 }
 
+fn leader_downtimes(run: &RunObservations<'_>) -> impl Iterator<Item = u64> {
+    run.leader_downtimes.iter().map(|downtime| downtime.as_nanos())
+}
+
 /// Builds a metric that reports the quantile `at` of the sampled values.
 fn quantile_metric(
     at: Probability,
@@ -537,10 +519,7 @@ fn quantile_metric(
         sample(run, values);
         SeedSample { sum: 0, of: (values.len() - before) as u64 }
     };
-    Metric {
-        statistic: Statistic::Quantile(fraction(at)),
-        source: SampleSource::Run(Box::new(sample)),
-    }
+    Metric { statistic: Statistic::Quantile(fraction(at)), sample: Box::new(sample) }
 }
 
 /// Converts a probability to a float between 0 and 1.

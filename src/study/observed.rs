@@ -77,27 +77,8 @@ pub struct RunObservations<'a> {
     pub events: u64,
     /// The number of rows that differed between two stores when reads were switched over.
     pub diverged: u64,
-}
-
-/// [`RunObservations`] and further measurements, which that struct cannot gain without breaking
-/// programs that build it.
-pub(crate) struct Observations<'a> {
-    pub(crate) run: RunObservations<'a>,
     /// The time from each crash of a leader until the next election, or the end of the run.
-    pub(crate) leader_downtimes: Vec<Duration>,
-}
-
-impl<'a> Observations<'a> {
-    /// Like [`observed`], with the further measurements.
-    pub(crate) fn of(
-        catalog: &'a Catalog,
-        outputs: (&'a Counters, &'a [HistoryEntry]),
-        checked: &'a CheckedRun,
-        collector: &'a mut MetricsCollector,
-    ) -> Self {
-        let leader_downtimes = collector.leadership.until(simulated_until(&checked.end));
-        Self { run: observed(catalog, outputs, checked, collector), leader_downtimes }
-    }
+    pub leader_downtimes: Vec<Duration>,
 }
 
 /// Collects, from checker events, the measurements that a finished simulation does not retain.
@@ -232,6 +213,7 @@ pub fn observed<'a>(
     checked: &'a CheckedRun,
     collector: &'a mut MetricsCollector,
 ) -> RunObservations<'a> {
+    let leader_downtimes = collector.leadership.until(simulated_until(&checked.end));
     let MetricsCollector {
         doubts,
         pending_effects,
@@ -270,5 +252,6 @@ pub fn observed<'a>(
         replays,
         events: collector.events,
         diverged,
+        leader_downtimes,
     }
 }

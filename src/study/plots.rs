@@ -11,7 +11,7 @@
 use super::{
     closed_forms::{ParameterType, ParameterValue},
     estimate::Statistic,
-    file::{Axis as GridAxis, AxisScale, ChartSpec, Labels},
+    file::{Axis as GridAxis, AxisScale, ChartSpec},
     grid::GridCell,
     metrics::Unit,
     run::CellResult,
@@ -25,11 +25,10 @@ use crate::{
 
 /// Renders the charts of a study as SVG documents, in file order.
 pub fn render_charts(results: &StudyResults<'_>) -> Vec<String> {
-    let labels = Labels::of(results.study);
-    results.study.charts.iter().map(|chart| build_plot(results, chart, &labels).draw()).collect()
+    results.study.charts.iter().map(|chart| build_plot(results, chart).draw()).collect()
 }
 
-fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> XyPlot {
+fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec) -> XyPlot {
     let measure = &results.study.measures[chart.y];
     let axis = &results.study.axes[chart.x];
     let (numbers, unit) = numeric_values(axis);
@@ -53,7 +52,7 @@ fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) ->
     }
     let finding = chart.finding.as_ref().unwrap_or(&results.study.finding);
     let x = Axis {
-        label: with_unit(labels.axis(&axis.name).unwrap_or(&axis.name), unit),
+        label: with_unit(axis.label.as_deref().unwrap_or(&axis.name), unit),
         steps: match (numbers, chart.x_scale) {
             (None, _) => PlotScale::Names(categories(axis)),
             (Some(_), AxisScale::Linear) => PlotScale::Equal,
@@ -61,14 +60,14 @@ fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) ->
         },
     };
     let linear = chart.y_scale == AxisScale::Linear;
-    let quantity = labels.measure(&measure.name).unwrap_or(&measure.name);
+    let quantity = measure.label.as_deref().unwrap_or(&measure.name);
     let y = Axis {
         label: with_unit(quantity, measure.metric.unit.words()),
         steps: if linear { PlotScale::Equal } else { PlotScale::Factors },
     };
     let description = format!("{}: {} against {}.", results.study.title, y.label, x.label);
     let lines = lines.into_values().collect();
-    let notes = notes(results, chart, labels);
+    let notes = notes(results, chart);
     let title = match finding.is_empty() {
         true => format!("{} against {}", y.label, x.label),
         false => finding.clone(),
@@ -84,12 +83,12 @@ fn series_axes(results: &StudyResults<'_>, chart: &ChartSpec) -> Vec<usize> {
 }
 
 /// Says what the legend's values are, unless they are names of axes that have no label.
-fn legend_note(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> Option<String> {
+fn legend_note(results: &StudyResults<'_>, chart: &ChartSpec) -> Option<String> {
     let mut names = Vec::new();
     let mut is_needed = false;
     for index in series_axes(results, chart) {
         let axis = &results.study.axes[index];
-        let label = labels.axis(&axis.name);
+        let label = axis.label.as_deref();
         is_needed |= label.is_some() || axis.points.iter().any(|point| is_quantity(&point.label));
         names.push(label.unwrap_or(&axis.name));
     }
@@ -158,7 +157,7 @@ fn numeric_values(axis: &GridAxis) -> (Option<Vec<f64>>, &'static str) {
     }
 }
 
-fn notes(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> Vec<String> {
+fn notes(results: &StudyResults<'_>, chart: &ChartSpec) -> Vec<String> {
     let measure = &results.study.measures[chart.y];
     let statistic = match results.cells.first().map(|cell| cell.metrics[chart.y].statistic) {
         Some(Statistic::Quantile(_)) => "quantiles",
@@ -167,14 +166,14 @@ fn notes(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> Vec<
     };
     let seeds = results.seeds;
     let n = results.trials(chart.y);
-    let mut notes: Vec<String> = legend_note(results, chart, labels).into_iter().collect();
+    let mut notes: Vec<String> = legend_note(results, chart).into_iter().collect();
     notes.push(format!(
         "{statistic} of n = {n} per point, {seeds} each; bars: 95 % intervals",
         seeds = plural(seeds, "seed")
     ));
     let fixed = chart.only.iter().map(|(axis, point)| {
         let axis = &results.study.axes[*axis];
-        format!("{}: {}", labels.axis(&axis.name).unwrap_or(&axis.name), axis.points[*point].label)
+        format!("{}: {}", axis.label.as_deref().unwrap_or(&axis.name), axis.points[*point].label)
     });
     let fixed: Vec<String> = fixed.collect();
     if !fixed.is_empty() {
@@ -220,7 +219,7 @@ mod tests {
         assert_eq!([&study.axes[2].name, &study.measures[0].name], ["away", "away"]);
         let results = StudyResults { study: &study, cells: &[], measured: &[], first: 1, seeds: 1 };
         let [labelled, plain, categorical] =
-            [0, 1, 2].map(|nth| build_plot(&results, &study.charts[nth], &Labels::of(&study)));
+            [0, 1, 2].map(|nth| build_plot(&results, &study.charts[nth]));
         assert_eq!([labelled.x.label, labelled.y.label], ["downtime (ms)", "requests per order"]);
         assert_eq!([plain.x.label, plain.y.label], ["nodes", "aborted (%)"]);
         assert_eq!(plain.notes[2], "downtime: 2s");
@@ -240,6 +239,7 @@ mod tests {
     #[test]
     fn an_axis_of_quantities_is_numeric() {
         let axis = |labels: &[&str]| GridAxis {
+            label: None,
             name: String::new(),
             points: labels
                 .iter()

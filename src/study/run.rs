@@ -13,7 +13,7 @@ use super::{
     estimate::{Estimate, Samples},
     file::Study,
     grid::GridCell,
-    observed::{MetricsCollector, Observations},
+    observed::{MetricsCollector, observed},
 };
 use crate::{
     base::ids::Seed,
@@ -203,9 +203,9 @@ impl Worker<'_> {
         let simulation = runner.simulation();
         let GridCell { plan, metrics, .. } = &self.request.cells[cell];
         let outputs = (simulation.counters(), simulation.history());
-        let run = Observations::of(&plan.catalog, outputs, &checked, collector);
+        let run = observed(&plan.catalog, outputs, &checked, collector);
         for (metric, samples) in metrics.iter().zip(samples) {
-            metric.sample_from(&run, samples);
+            metric.sample(&run, samples);
         }
         Ok(checked.hash)
     }

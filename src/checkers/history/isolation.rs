@@ -37,14 +37,11 @@ pub(in crate::checkers) use self::from_facts::{
     ChangeHistory, ReportedTransaction, ValueChange, build_log,
 };
 pub(crate) use self::parse::read_transactions;
+pub(crate) use self::{check::check_level, levels::Isolation};
 pub use self::{
-    check::check_isolation,
+    check::{IsolationResult, check_isolation},
     log::{ObjectKind, TransactionLog},
     proof::{Anomaly, TransactionSummary, summarize_all},
-};
-pub(crate) use self::{
-    check::{LevelResult, check_level},
-    levels::Isolation,
 };
 
 crate::settings! {
@@ -90,20 +87,6 @@ impl Level {
             Self::StrictSerializable => "strict-serializable",
         }
     }
-}
-
-/// The result of checking one isolation level.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IsolationResult {
-    /// The level that was checked.
-    pub level: Level,
-    /// The verdict.
-    #[doc(alias = "verdict")]
-    pub ruling: IsolationVerdict,
-    /// The number of reads that could have violated the level.
-    pub exercised: u64,
-    /// A short summary of the check's coverage.
-    pub note: String,
 }
 
 /// The verdict on an isolation level.

@@ -33,9 +33,10 @@ mod graph;
 
 pub(in crate::checkers) use linearizability::linearizable_from_the_start;
 
+pub(crate) use self::parse::detect::HistoryKind;
 pub use self::{
     linearizability::{LINEARIZABLE, linearizable, models::Model},
-    parse::detect::{HistoryKind, node_log_hint},
+    parse::detect::node_log_hint,
     sessions::{SESSIONS, sessions},
     staleness::{STALENESS, StalenessBounds, staleness, versions_behind},
 };

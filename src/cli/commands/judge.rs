@@ -25,6 +25,7 @@ mod sources;
 
 use crate::{
     base::text::plural::plural,
+    checkers::history::HistoryKind,
     checkers::history::STATES_MAX,
     cli::{
         Format,
@@ -36,7 +37,7 @@ use crate::{
 use clap::ValueEnum;
 use history::HistoryCheck;
 use output::HistoryReport;
-use selection::{Level, Subject};
+use selection::Level;
 use sources::{HistorySource, find_sources};
 use std::{
     cell::Cell,
@@ -59,7 +60,7 @@ pub(crate) struct Arguments {
     /// The type of object.
     #[arg(long, value_parser = selection::parse_model, value_name = "MODEL",
           help = selection::MODEL_HELP)]
-    model: Option<Subject>,
+    model: Option<HistoryKind>,
 
     /// The guarantee to check.
     #[arg(long, help = selection::LEVEL_HELP)]

@@ -32,7 +32,7 @@ use serde::Serialize;
 /// Lets a timeout of zero grow too.
 const BACKOFF_MIN: Duration = Duration::from_millis(1);
 
-/// It follows the variants of `Step`, which is released and so can gain none.
+/// It follows the variants of `Step`, because only a scenario with `takeover_after` has it.
 pub(super) const BACK_OFF: StepInfo = StepInfo {
     name: "BackOffTakeover",
     guards: "forgetting",

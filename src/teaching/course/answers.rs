@@ -29,7 +29,7 @@ use crate::{
     study::{
         estimate::Samples,
         metrics::fraction,
-        observed::{MetricsCollector, Observations},
+        observed::{MetricsCollector, observed},
     },
 };
 
@@ -184,8 +184,8 @@ impl AnswerChecker<'_> {
                 let checked = runner.judged_before(Seed(seed), &mut watch);
                 let simulation = runner.simulation();
                 let run_data = (simulation.counters(), simulation.history());
-                let run = Observations::of(&plan.catalog, run_data, &checked, &mut watch);
-                metric.sample_from(&run, &mut samples);
+                let run = observed(&plan.catalog, run_data, &checked, &mut watch);
+                metric.sample(&run, &mut samples);
             }
         };
         if let Err(panic) = (self.env.catch)(&mut measure) {

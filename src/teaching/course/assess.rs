@@ -15,10 +15,9 @@
 use super::{
     load::Exercise,
     model::Part,
-    trial::{RunEnvironment, find_part_node, seed_list, stress_seeds},
+    trial::{RunEnvironment, seed_list},
     verify::{PartReport, Seeds, VerifyError, verify_in_stages},
 };
-use crate::base::text::source::SyntaxTree;
 
 /// The number of reference seeds.
 pub const REFERENCE_SEED_COUNT: u64 = 200;
@@ -60,21 +59,16 @@ impl Frequency {
 }
 
 /// Returns the number of runs in which [`assess`] checks a correct answer without salted seeds.
-pub(crate) fn run_count(exercise: &Exercise, part: Part<'_>) -> u64 {
+pub(crate) fn run_count(part: Part<'_>) -> u64 {
     let part = match part {
         Part::Answers(part) => return part.questions.len() as u64,
         Part::Scenario(part) => part,
     };
-    let text = &exercise.text;
-    let tree = SyntaxTree::parse(text).ok();
-    let index = exercise.file.scenarios.iter().position(|known| known.file == part.file);
-    let node = tree.as_ref().and_then(|tree| find_part_node(tree, text, "scenarios", index?));
-
     let runs = |limit: Option<usize>| {
         let limit = limit.map_or(u64::MAX, |limit| limit as u64);
         part.seeds.min(limit) + REFERENCE_SEED_COUNT.min(limit)
     };
-    let limits = (0..part.perturb.len()).map(|nth| stress_seeds(text, node?, nth));
+    let limits = part.perturb.iter().map(|it| it.stress_seeds.map(usize::from));
     runs(None) + limits.map(runs).sum::<u64>()
 }
 

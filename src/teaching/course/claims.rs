@@ -27,7 +27,7 @@ use crate::{
     study::{
         estimate::Samples,
         metrics::{self, Metric, Unit, fraction},
-        observed::Observations,
+        observed::RunObservations,
     },
 };
 
@@ -227,10 +227,9 @@ impl ClaimTally {
         &mut self,
         seed: u64,
         claims: &[ResolvedClaim],
-        observations: &Observations<'_>,
+        run: &RunObservations<'_>,
         effects: &[u64],
     ) {
-        let run = &observations.run;
         self.seeds += 1;
         for (count, claim) in self.counts.iter_mut().zip(claims) {
             let (occurred, exercised) = match &claim.kind {
@@ -245,7 +244,7 @@ impl ClaimTally {
                 ClaimKind::Passed(index, _) => (run.counters.steps[*index] > 0, true),
                 ClaimKind::Measure(measured) => {
                     let mut samples = Samples::default();
-                    measured.metric.sample_from(observations, &mut samples);
+                    measured.metric.sample(run, &mut samples);
                     let value = measured.value(&samples);
                     count.samples.append(samples);
                     (value.is_some_and(|value| !measured.allows(value)), true)

@@ -148,30 +148,16 @@ fn seeds() -> u64 {
 
 /// A named set of overrides under which a solution must also pass.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(from = "PerturbationEntry")]
+#[serde(deny_unknown_fields)]
 pub struct Perturbation {
     /// A short description, such as `a slow network`.
     pub name: String,
     /// The overrides, as pairs of path and value.
     pub set: Vec<(String, String)>,
-}
-
-/// An entry of `perturb`, with the fields that the released [`Perturbation`] cannot gain.
-#[derive(Deserialize)]
-#[serde(rename = "Perturbation", deny_unknown_fields)]
-pub(super) struct PerturbationEntry {
-    name: String,
-    set: Vec<(String, String)>,
     /// Makes the variation a stress test, which runs only this many seeds of each set. Only a
     /// violated `Holds` fails it, because shares and metrics are stated for the normal load.
     #[serde(default)]
     pub(super) stress_seeds: Option<NonZeroUsize>,
-}
-
-impl From<PerturbationEntry> for Perturbation {
-    fn from(PerturbationEntry { name, set, .. }: PerturbationEntry) -> Self {
-        Self { name, set }
-    }
 }
 
 /// A typical wrong answer.

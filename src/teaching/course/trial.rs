@@ -11,7 +11,7 @@
 use super::{
     claims::{ClaimTally, ResolvedClaim, resolve_claim},
     load::Exercise,
-    model::{Claim, Part, Perturbation, PerturbationEntry, ScenarioPart},
+    model::{Claim, Part, Perturbation, ScenarioPart},
     verify::Seeds,
 };
 use crate::{
@@ -19,7 +19,6 @@ use crate::{
         digest::StableHasher,
         ids::Seed,
         text::{
-            decode::decode_all,
             diagnostic::{Code, Diagnostic},
             source::{EditedText, SyntaxNode, SyntaxTree},
         },
@@ -35,7 +34,7 @@ use crate::{
         block::PanicCatcher,
         sweep::{JobExecutor, JobFn, WorkerStopReason},
     },
-    study::observed::{MetricsCollector, Observations},
+    study::observed::{MetricsCollector, observed},
 };
 use std::ops::ControlFlow;
 
@@ -114,7 +113,7 @@ pub(super) fn load_variations<'a>(
     let unmodified =
         load(env.registry, name, &EditedText::new(text)).map_err(SetupError::Scenario)?;
     let mut all = vec![resolve_variation("", &[], None, unmodified, part, exercise, part_node)?];
-    for (nth, Perturbation { name: perturbation, set }) in part.perturb.iter().enumerate() {
+    for Perturbation { name: perturbation, set, stress_seeds } in &part.perturb {
         let edited = edit(text, set);
         let edited = edited.map_err(|error| {
             let message = format!("the perturbation `{perturbation}`: {error}");
@@ -125,17 +124,10 @@ pub(super) fn load_variations<'a>(
             )])
         })?;
         let plan = load(env.registry, name, &edited).map_err(SetupError::Scenario)?;
-        let seeds = stress_seeds(exercise, part_node, nth);
+        let seeds = stress_seeds.map(usize::from);
         all.push(resolve_variation(perturbation, set, seeds, plan, part, exercise, part_node)?);
     }
     Ok(all)
-}
-
-/// Returns the `stress_seeds` of a part's `nth` perturbation.
-pub(super) fn stress_seeds(exercise: &str, part_node: &SyntaxNode, nth: usize) -> Option<usize> {
-    let node = part_node.field(exercise, "perturb")?.items().get(nth)?;
-    let entry: PerturbationEntry = decode_all(exercise, node.span).ok()?;
-    entry.stress_seeds.map(usize::from)
 }
 
 /// Returns a part's assertions in order: requirements (`demands`), then coverage conditions
@@ -252,7 +244,7 @@ impl Worker<'_> {
         let effects: Vec<u64> = rules.iter().map(|rule| rule.counts.effects).collect();
         let simulation = runner.simulation();
         let run_data = (simulation.counters(), simulation.history());
-        let run = Observations::of(&variation.plan.catalog, run_data, &checked, watch);
+        let run = observed(&variation.plan.catalog, run_data, &checked, watch);
         tally.add(seed, &variation.claims, &run, &effects);
         Ok(())
     }

@@ -178,7 +178,7 @@ pub(super) fn verify(backend: &Backend<'_>, request: &PartRequest) -> Result<Val
     let text = normalize_spaces(&request.text);
     let Backend { registry, catch, on_progress, .. } = *backend;
     let runs = AtomicU64::new(0);
-    let runs_max = run_count(exercise, part);
+    let runs_max = run_count(part);
     // Every run passes through the panic catcher. After a cancellation, it skips the remaining ones.
     let catch = move |work: &mut dyn FnMut()| {
         if has_stopped() {

@@ -10,7 +10,7 @@
 //! The reported anomaly is that of the weakest violated level.
 
 use super::{
-    Isolation, IsolationResult, IsolationVerdict, Level,
+    Isolation, IsolationVerdict, Level,
     dependency_graph::{DependencyGraph, VersionOrders, marked, uses_version_orders},
     log::{Access, NONE, ObjectKind, TransactionLog, TransactionOutcome},
     polygraph::CommitOrderPrefix,
@@ -25,21 +25,27 @@ use crate::{checkers::history::STATES_MAX, checkers::support::verdicts::pluraliz
 
 /// Checks a transaction log against an isolation level.
 pub fn check_isolation(log: &TransactionLog, level: Level) -> IsolationResult {
-    let LevelResult { ruling, exercised, note, .. } = check_level(log, level.into(), STATES_MAX);
-    IsolationResult { level, ruling, exercised, note }
+    check_level(log, level.into(), STATES_MAX)
 }
 
-/// An [`IsolationResult`] for any [`Isolation`].
-pub(crate) struct LevelResult {
-    pub(crate) ruling: IsolationVerdict,
-    pub(crate) exercised: u64,
-    pub(crate) note: String,
+/// The result of checking one isolation level.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IsolationResult {
+    pub ruling: IsolationVerdict,
+    /// The number of reads that could have violated the level.
+    pub exercised: u64,
+    /// A short summary of the check's coverage.
+    pub note: String,
     /// The weakest level that is known to be violated. The reported anomaly belongs to it.
     pub(crate) weakest_violated: Option<Isolation>,
 }
 
 /// Checks a transaction log against a level. Each search visits at most `states_max` states.
-pub(crate) fn check_level(log: &TransactionLog, level: Isolation, states_max: u64) -> LevelResult {
+pub(crate) fn check_level(
+    log: &TransactionLog,
+    level: Isolation,
+    states_max: u64,
+) -> IsolationResult {
     let included = known_committed(log);
     let exercised = count_exercised(log, &included);
     let committed = marked(&included).count();
@@ -71,7 +77,7 @@ pub(crate) fn check_level(log: &TransactionLog, level: Isolation, states_max: u6
     } else if exercised == 0 && ruling == IsolationVerdict::Holds {
         ruling = IsolationVerdict::NotExercised;
     }
-    LevelResult { ruling, exercised, note, weakest_violated }
+    IsolationResult { ruling, exercised, note, weakest_violated }
 }
 
 /// Marks the transactions known to have committed: acknowledged ones, and indeterminate ones whose

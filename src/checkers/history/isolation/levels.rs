@@ -1,4 +1,4 @@
-//! All isolation levels: those of the public [`Level`], which cannot grow, and four more.
+//! All isolation levels: those that a scenario can name, in [`Level`], and four more for `judge`.
 //!
 //! ```text
 //!   read-uncommitted ◀ read-committed ◀ read-atomic ◀ snapshot-isolation ◀ serializable

@@ -21,42 +21,59 @@ use crate::{
 
 /// The kind of operations that a history contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HistoryKind {
+pub(crate) enum HistoryKind {
     /// Single-object calls.
     Calls(Model),
     /// Transactions over lists or registers.
     Transactions(ObjectKind),
     /// Payment requests with idempotency keys.
     Charges,
+    /// A model that is checked by invariants.
+    Workload(Workload),
 }
 
 impl HistoryKind {
     /// Iterates over all kinds.
-    pub fn all() -> impl Iterator<Item = Self> {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
         let calls = Model::ALL.into_iter().map(Self::Calls);
-        calls.chain(ObjectKind::ALL.into_iter().map(Self::Transactions)).chain([Self::Charges])
+        let transactions = ObjectKind::ALL.map(Self::Transactions);
+        calls.chain(transactions).chain([Self::Charges]).chain(Workload::ALL.map(Self::Workload))
+    }
+
+    /// Infers the kind from the operations of a history, or explains why none fits.
+    pub(crate) fn detect(log: &EventLog) -> Result<Self, String> {
+        match Workload::detect(log) {
+            Some(workload) => Ok(Self::Workload(workload)),
+            None => kind_of(log),
+        }
+    }
+
+    pub(crate) fn is_transactional(self) -> bool {
+        matches!(self, Self::Transactions(_))
     }
 
     /// Returns the kind's command-line name.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Calls(model) => model.name(),
             Self::Transactions(kind) => kind.name(),
             Self::Charges => "charges",
+            Self::Workload(workload) => workload.name(),
         }
     }
 
     /// Lists the kind's operations, for display.
-    pub fn calls(self) -> String {
+    pub(crate) fn calls(self) -> String {
         match self {
             Self::Calls(model) => model.functions().join(", "),
             Self::Transactions(_) => "transactions".to_owned(),
             Self::Charges => CHARGE.to_owned(),
+            Self::Workload(workload) => workload.functions().join(", "),
         }
     }
 }
 
-/// Infers the kind of a history from its invocations.
+/// Infers the kind of a history from its invocations, without considering the workloads.
 ///
 /// # Errors
 /// Returns a message that explains why the history is unsupported and suggests an alternative.
@@ -98,9 +115,7 @@ fn unsupported_message(functions: &[&str]) -> String {
         (reason.to_owned(), "Saga")
     } else {
         let model = |kind: HistoryKind| format!("{} ({})", kind.name(), kind.calls());
-        let workload = |it: Workload| format!("{} ({})", it.name(), it.functions().join(", "));
-        let models: Vec<String> =
-            HistoryKind::all().map(model).chain(Workload::ALL.map(workload)).collect();
+        let models: Vec<String> = HistoryKind::all().map(model).collect();
         let known = || Model::ALL.iter().flat_map(|model| model.functions()).chain([&CHARGE]);
         let unknown = functions.iter().filter(|name| !known().any(|known| known == *name));
         let mut suggestion = unknown.filter_map(|name| suggest(name, known().copied()));

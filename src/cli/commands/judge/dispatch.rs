@@ -9,11 +9,11 @@
 use super::{
     Arguments,
     output::HistoryReport,
-    selection::{Level, Subject, resolve_level},
+    selection::{Level, resolve_level},
 };
 use crate::checkers::{
     history::{
-        Model, ModelConfig, StalenessBounds,
+        HistoryKind, Model, ModelConfig, StalenessBounds,
         calls::{History, Value},
         isolation::{self, Isolation, ObjectKind, TransactionLog},
         linearizable, sessions, staleness,
@@ -35,7 +35,7 @@ impl<'a> Dispatch<'a> {
     pub(super) fn new(
         name: &'a str,
         arguments: &'a Arguments,
-        subject: Subject,
+        subject: HistoryKind,
     ) -> Result<Self, String> {
         Ok(Self { name, arguments, level: resolve_level(arguments.level, subject)? })
     }
@@ -72,7 +72,7 @@ impl<'a> Dispatch<'a> {
             WorkloadOptions { initial, allows_negative_balances: arguments.allow_negative };
         let results = workload.check(log, options).map_err(|error| match error {
             WorkloadError::Lines(errors) => {
-                HistoryReport::malformed(name, Subject::Workload(workload), log, &errors)
+                HistoryReport::malformed(name, HistoryKind::Workload(workload), log, &errors)
             }
             WorkloadError::Initial(why) => {
                 HistoryReport::usage_error(name, &format!("--initial: {why}"))

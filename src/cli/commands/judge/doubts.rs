@@ -13,10 +13,11 @@
 use super::{
     Arguments,
     output::{HistoryReport, Verdict},
-    selection::Subject,
+    selection::uses_real_time,
 };
 use crate::{
     base::time::Duration,
+    checkers::history::HistoryKind,
     checkers::{
         history::calls::Timing,
         logs::history::{EventKind, EventLog, LogFile, Order},
@@ -89,10 +90,10 @@ impl Uncertainty {
 }
 
 /// Lists the guesses that reading `log` involved.
-pub(super) fn find(log: &EventLog, subject: Subject, arguments: &Arguments) -> Vec<Doubt> {
+pub(super) fn find(log: &EventLog, subject: HistoryKind, arguments: &Arguments) -> Vec<Doubt> {
     let skew = arguments.input.clock_skew.unwrap_or(Duration::ZERO);
     let mut doubts = Vec::from_iter(match log.order {
-        _ if !subject.uses_real_time(arguments.level) => None,
+        _ if !uses_real_time(subject, arguments.level) => None,
         Order::Index => log.has_ambiguous_instant().then_some(Doubt::Ties),
         Order::Time if skew > Duration::ZERO => Some(Doubt::Order(Uncertainty::Skew(skew))),
         Order::Time => log.has_ambiguous_instant().then_some(Doubt::Order(Uncertainty::EqualTimes)),
@@ -111,7 +112,7 @@ pub(super) fn find(log: &EventLog, subject: Subject, arguments: &Arguments) -> V
 }
 
 /// Pairs the ignored fields with the roles that no field plays.
-fn field_doubts(log: &EventLog, subject: Subject, arguments: &Arguments) -> Vec<Doubt> {
+fn field_doubts(log: &EventLog, subject: HistoryKind, arguments: &Arguments) -> Vec<Doubt> {
     let options = arguments.input.options();
     let ends = || log.events().filter(|event| event.kind != EventKind::Invoke);
     let is_untimed = log.timing != Timing::Times && log.order == Order::Line;
@@ -120,7 +121,7 @@ fn field_doubts(log: &EventLog, subject: Subject, arguments: &Arguments) -> Vec<
         ("result", log.events().all(|event| event.result.is_null())),
         ("value", log.events().all(|event| event.value.is_null())),
         ("outcome", ends().all(|end| !end.has_outcome())),
-        ("time", is_untimed && subject.uses_real_time(arguments.level)),
+        ("time", is_untimed && uses_real_time(subject, arguments.level)),
     ];
     let open =
         roles.into_iter().filter(|(role, is_open)| *is_open && options.field(role).is_none());

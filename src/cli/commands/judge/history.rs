@@ -9,7 +9,6 @@ use super::{
     dispatch::Dispatch,
     doubts, node_logs,
     output::{HistoryReport, Reading},
-    selection::Subject,
     sources,
 };
 use crate::{
@@ -73,15 +72,15 @@ impl HistoryCheck<'_> {
         }
         // The log of a bank's nodes shows more than its invariants do.
         let detected = || match self.source.has_facts {
-            true => detect::kind_of(&log).map(Subject::Kind),
-            false => Subject::detect(&log),
+            true => detect::kind_of(&log),
+            false => HistoryKind::detect(&log),
         };
         let subject = match arguments.model.map_or_else(detected, Ok) {
             Ok(subject) => subject,
             Err(why) if self.source.has_facts => return Ok(HistoryReport::skipped(name, &why)),
             Err(why) => return Err(usage(format!("{name}: {why}"))),
         };
-        if let Subject::Kind(HistoryKind::Calls(model)) = subject
+        if let HistoryKind::Calls(model) = subject
             && events::splits_whole_calls(&log, model)
         {
             let warning = "every value is a pair and was read as [key, value]; --field key= reads \
@@ -104,7 +103,7 @@ impl HistoryCheck<'_> {
     fn check(
         self,
         name: &str,
-        subject: Subject,
+        subject: HistoryKind,
         log: EventLog,
     ) -> Result<HistoryReport, Box<HistoryReport>> {
         let arguments = self.arguments;
@@ -116,11 +115,8 @@ impl HistoryCheck<'_> {
         }
         let dispatch = Dispatch::new(name, arguments, subject).map_err(usage)?;
         let initial = arguments.initial.as_deref().or(log.initial.as_deref());
-        let kind = match subject {
-            Subject::Kind(kind) => kind,
-            Subject::Workload(workload) => return dispatch.workload(workload, initial, &log),
-        };
-        let model = match kind {
+        let model = match subject {
+            HistoryKind::Workload(workload) => return dispatch.workload(workload, initial, &log),
             HistoryKind::Charges | HistoryKind::Transactions(ObjectKind::ListAppend)
                 if arguments.initial.is_some() =>
             {

@@ -1,14 +1,11 @@
 //! The values of `--model` and `--level`, and which levels apply to which models.
 //!
 //! ```text
-//!   --model, or the operations ──▶ Subject ┐
-//!   --level, or the default    ──▶ Level   ┴─▶ the level to check, or a usage error
+//!   --model, or the operations ──▶ HistoryKind ┐
+//!   --level, or the default    ──▶ Level       ┴─▶ the level to check, or a usage error
 //! ```
 
-use crate::checkers::{
-    history::{HistoryKind, Model, isolation::Isolation, parse::detect, workloads::Workload},
-    logs::history::EventLog,
-};
+use crate::checkers::history::{HistoryKind, Model, isolation::Isolation, workloads::Workload};
 use clap::ValueEnum;
 
 pub(super) const MODEL_HELP: &str = "The type of object: register, cas-register, kv-append, set, \
@@ -18,65 +15,19 @@ pub(super) const MODEL_HELP: &str = "The type of object: register, cas-register,
 pub(super) const LEVEL_HELP: &str =
     "The guarantee to check [default: linearizable; serializable for transactions]";
 
-/// A model selected by `--model`: the public [`HistoryKind`], which cannot grow, or a workload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Subject {
-    Kind(HistoryKind),
-    Workload(Workload),
-}
-
-impl From<HistoryKind> for Subject {
-    fn from(kind: HistoryKind) -> Self {
-        Self::Kind(kind)
-    }
-}
-
-impl Subject {
-    fn all() -> impl Iterator<Item = Self> {
-        HistoryKind::all().map(Self::Kind).chain(Workload::ALL.map(Self::Workload))
-    }
-
-    /// Infers the model from the operations of a history, or explains why none fits.
-    pub(super) fn detect(log: &EventLog) -> Result<Self, String> {
-        match Workload::detect(log) {
-            Some(workload) => Ok(Self::Workload(workload)),
-            None => detect::kind_of(log).map(Self::Kind),
-        }
-    }
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Kind(kind) => kind.name(),
-            Self::Workload(workload) => workload.name(),
-        }
-    }
-
-    /// Lists the model's operations, for display.
-    pub(super) fn calls(self) -> String {
-        match self {
-            Self::Kind(kind) => kind.calls(),
-            Self::Workload(workload) => workload.functions().join(", "),
-        }
-    }
-
-    pub(super) fn is_transactional(self) -> bool {
-        matches!(self, Self::Kind(HistoryKind::Transactions(_)))
-    }
-
-    /// Returns whether the verdict depends on the real-time order of different processes.
-    pub(super) fn uses_real_time(self, level: Option<Level>) -> bool {
-        match self {
-            Self::Kind(HistoryKind::Calls(_)) | Self::Workload(Workload::Counter) => true,
-            Self::Kind(HistoryKind::Transactions(_)) => level == Some(Level::StrictSerializable),
-            Self::Kind(HistoryKind::Charges) | Self::Workload(_) => false,
-        }
+/// Returns whether the verdict depends on the real-time order of different processes.
+pub(super) fn uses_real_time(kind: HistoryKind, level: Option<Level>) -> bool {
+    match kind {
+        HistoryKind::Calls(_) | HistoryKind::Workload(Workload::Counter) => true,
+        HistoryKind::Transactions(_) => level == Some(Level::StrictSerializable),
+        HistoryKind::Charges | HistoryKind::Workload(_) => false,
     }
 }
 
 /// Parses the value of `--model`.
-pub(super) fn parse_model(text: &str) -> Result<Subject, String> {
-    let names: Vec<&str> = Subject::all().map(Subject::name).collect();
-    Subject::all().find(|model| model.name() == text).ok_or_else(|| {
+pub(super) fn parse_model(text: &str) -> Result<HistoryKind, String> {
+    let names: Vec<&str> = HistoryKind::all().map(HistoryKind::name).collect();
+    HistoryKind::all().find(|model| model.name() == text).ok_or_else(|| {
         let near = crate::base::text::diagnostic::suggest(text, names.iter().copied());
         let hint = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
         format!("{hint}models: {}", names.join(", "))
@@ -138,13 +89,16 @@ impl Level {
 }
 
 /// Returns the requested or default level, or an error if it does not apply to `subject`.
-pub(super) fn resolve_level(requested: Option<Level>, subject: Subject) -> Result<Level, String> {
+pub(super) fn resolve_level(
+    requested: Option<Level>,
+    subject: HistoryKind,
+) -> Result<Level, String> {
     let default =
         if subject.is_transactional() { Level::Serializable } else { Level::Linearizable };
     let level = requested.unwrap_or(default);
-    let applies = |subject: &Subject| match subject {
-        Subject::Kind(HistoryKind::Transactions(_)) => level.isolation().is_some(),
-        Subject::Kind(HistoryKind::Calls(model)) => match level {
+    let applies = |subject: &HistoryKind| match subject {
+        HistoryKind::Transactions(_) => level.isolation().is_some(),
+        HistoryKind::Calls(model) => match level {
             Level::Sessions => {
                 matches!(model, Model::Register | Model::CasRegister | Model::KvAppend)
             }
@@ -152,11 +106,11 @@ pub(super) fn resolve_level(requested: Option<Level>, subject: Subject) -> Resul
             level => level == Level::Linearizable,
         },
         // Invariants have no levels.
-        Subject::Kind(HistoryKind::Charges) | Subject::Workload(_) => requested.is_none(),
+        HistoryKind::Charges | HistoryKind::Workload(_) => requested.is_none(),
     };
     if applies(&subject) {
         return Ok(level);
     }
-    let names: Vec<&str> = Subject::all().filter(applies).map(Subject::name).collect();
+    let names: Vec<&str> = HistoryKind::all().filter(applies).map(HistoryKind::name).collect();
     Err(format!("--level {} applies only to {}", level.name(), names.join(", ")))
 }

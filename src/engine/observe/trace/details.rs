@@ -6,8 +6,8 @@
 //! ```
 //!
 //! Reports read this record and never the text, so that rewording a message breaks no chart. It is
-//! separate from `TraceEntry` because that struct is released. An event is hashed before its details
-//! are added, and an unrecorded run has none.
+//! separate from `TraceEntry`, which so stays small. An event is hashed before its details are added,
+//! and an unrecorded run has none.
 
 use super::{TraceEntry, finding::Finding, host_notes::HostNote};
 use crate::{

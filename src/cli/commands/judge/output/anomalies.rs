@@ -10,7 +10,7 @@ use crate::{
     checkers::{
         history::{
             isolation::{
-                self, Isolation, IsolationVerdict, LevelResult, ObjectKind, TransactionLog,
+                self, Isolation, IsolationResult, IsolationVerdict, ObjectKind, TransactionLog,
                 TransactionSummary,
             },
             node_log_hint,
@@ -43,9 +43,9 @@ impl HistoryReport {
         kind: ObjectKind,
         level: Isolation,
         log: &TransactionLog,
-        result: &LevelResult,
+        result: &IsolationResult,
     ) -> Self {
-        let LevelResult { ruling, exercised, note, weakest_violated } = result;
+        let IsolationResult { ruling, exercised, note, weakest_violated } = result;
         let model = kind.name();
         let property = level.name();
         let finding =

@@ -6,13 +6,16 @@
 //!   note: a.jsonl: skipped 3 unrelated lines; the first is line 1
 //! ```
 
-use super::{super::selection::Subject, Arguments, Code, ERRORS_MAX, HistoryReport};
+use super::{Arguments, Code, ERRORS_MAX, HistoryReport};
 use crate::base::order::CollectTree as _;
 use crate::{
     base::{table::Set, time::Duration},
-    checkers::logs::{
-        LineError,
-        history::{EventLog, Order},
+    checkers::{
+        history::HistoryKind,
+        logs::{
+            LineError,
+            history::{EventLog, Order},
+        },
     },
 };
 use serde_json::{Value as Json, json};
@@ -159,11 +162,10 @@ impl HistoryReport {
     /// Reports a history that is malformed or belongs to another model.
     pub(in super::super) fn malformed(
         name: &str,
-        subject: impl Into<Subject>,
+        subject: HistoryKind,
         log: &EventLog,
         errors: &[LineError],
     ) -> Self {
-        let subject = subject.into();
         let mut report = Self::usage_error(name, "");
         report.diagnostics.clear();
         for (index, error) in errors.iter().enumerate() {
@@ -173,7 +175,7 @@ impl HistoryReport {
             report.diagnostics += if index < ERRORS_MAX { &one.diagnostics } else { "" };
         }
         let diagnostics = &mut report.diagnostics;
-        let detected = Subject::detect(log);
+        let detected = HistoryKind::detect(log);
         if errors.len() > ERRORS_MAX {
             _ = writeln!(diagnostics, "and {} more", errors.len() - ERRORS_MAX);
         }
