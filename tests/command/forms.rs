@@ -123,11 +123,10 @@ fn utf16(text: &str, byte_order_mark: &[u8], to_bytes: fn(u16) -> [u8; 2]) -> Ve
     byte_order_mark.iter().copied().chain(text.encode_utf16().flat_map(to_bytes)).collect()
 }
 
-const EQUIVALENT_ENCODINGS: [Encoding; 9] = [
+const EQUIVALENT_ENCODINGS: [Encoding; 8] = [
     ("a byte-order mark", |text| format!("\u{feff}{text}").into()),
     ("UTF-16, as PowerShell writes it", |text| utf16(text, &[0xFF, 0xFE], u16::to_le_bytes)),
     ("UTF-16, the other way round", |text| utf16(text, &[0xFE, 0xFF], u16::to_be_bytes)),
-    ("UTF-16 without a mark", |text| utf16(text, &[], u16::to_le_bytes)),
     ("line ends of Windows", |text| text.replace('\n', "\r\n").into()),
     ("line ends of old Macs", |text| text.replace('\n', "\r").into()),
     ("no end of the last line", |text| text.trim_end().into()),
@@ -204,7 +203,7 @@ fn unreadable_input_is_reported_with_its_cause_and_position() {
             stdout + &stderr
         };
         let output = output_for([text.as_bytes(), b"\n\xE9t\xE9"].concat());
-        let place = format!("line {}, column 1: the byte 0xE9 is not UTF-8", lines + 2);
+        let place = format!("line {}, column 1: this is not UTF-8", lines + 2);
         assert!(output.contains(&place), "{file}: {output}");
         if !is_ron {
             continue;

@@ -10,77 +10,41 @@
 //! honoured. Invalid bytes are reported with their position, because guessing a code page could
 //! silently change names.
 //!
-//! Limits: UTF-32 and legacy code pages are not supported.
+//! Limits: UTF-16 without a byte-order mark, UTF-32 and legacy code pages are not supported.
 
+use encoding_rs::{DecoderResult, Encoding, UTF_8};
 use std::borrow::Cow;
 
 /// The error for a file that is not valid UTF-8 or UTF-16.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EncodingError {
-    /// An invalid UTF-8 byte.
-    #[error(
-        "line {line}, column {column}: the byte 0x{byte:02X} is not UTF-8: the file was saved in an \
-         older encoding, such as Latin-1 or Windows-1252, or is no text; save it as UTF-8"
-    )]
-    Utf8 {
-        /// The 1-based line number.
-        line: usize,
-        /// The 1-based column, in characters.
-        column: usize,
-        /// The invalid byte.
-        byte: u8,
-    },
-    /// An unpaired surrogate or truncated code unit in UTF-16.
-    #[error("line {line}: half a character is missing in this UTF-16 text; save it as UTF-8")]
-    Utf16 {
-        /// The 1-based line number.
-        line: usize,
-    },
+#[error(
+    "line {line}, column {column}: this is not {encoding}: the file was saved in another encoding, \
+     such as Latin-1 or Windows-1252, or is no text; save it as UTF-8"
+)]
+pub struct EncodingError {
+    line: usize,
+    column: usize,
+    encoding: &'static str,
 }
 
-/// Decodes a file as UTF-8 or UTF-16 and normalizes its line endings.
+/// Decodes a file as UTF-8, or as UTF-16 after a byte-order mark, and normalizes its line endings.
 ///
 /// # Errors
 /// Returns the position of the first invalid sequence.
 pub fn decode_bytes(bytes: Vec<u8>) -> Result<String, EncodingError> {
-    let text = match bytes.as_slice() {
-        [0xFF, 0xFE, rest @ ..] => decode_utf16(rest, u16::from_le_bytes)?,
-        [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes)?,
-        [first, 0, second, 0, ..] if *first != 0 && *second != 0 => {
-            decode_utf16(&bytes, u16::from_le_bytes)?
-        }
-        [0, first, 0, second, ..] if *first != 0 && *second != 0 => {
-            decode_utf16(&bytes, u16::from_be_bytes)?
-        }
-        _ => String::from_utf8(bytes).map_err(|error| utf8_error(&error))?,
-    };
-    let text = match text.strip_prefix('\u{feff}') {
-        Some(rest) => rest.to_owned(),
-        None => text,
-    };
-    Ok(if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text })
-}
-
-fn utf8_error(error: &std::string::FromUtf8Error) -> EncodingError {
-    let valid = error.utf8_error().valid_up_to();
-    let before = String::from_utf8_lossy(&error.as_bytes()[..valid]);
-    let (line, column) = super::diagnostic::position(&before, before.len());
-    EncodingError::Utf8 { line, column, byte: error.as_bytes()[valid] }
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError> {
-    let (pairs, odd) = bytes.as_chunks::<2>();
-    let decoded = char::decode_utf16(pairs.iter().map(|pair| unit(*pair)));
-    let mut text = String::with_capacity(pairs.len());
-    for character in decoded {
-        let unpaired = |_| EncodingError::Utf16 { line: text.matches('\n').count() + 1 };
-        let character = character.map_err(unpaired)?;
-        text.push(character);
+    let encoding = Encoding::for_bom(&bytes).map_or(UTF_8, |(encoding, _)| encoding);
+    let mut decoder = encoding.new_decoder_with_bom_removal();
+    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+    let mut text = String::with_capacity(capacity.expect("the file fits in memory"));
+    let (result, _) = decoder.decode_to_string_without_replacement(&bytes, &mut text, true);
+    if text.contains('\r') {
+        text = text.replace("\r\n", "\n").replace('\r', "\n");
     }
-    if odd.is_empty() {
-        return Ok(text);
+    if result != DecoderResult::InputEmpty {
+        let (line, column) = super::diagnostic::position(&text, text.len());
+        return Err(EncodingError { line, column, encoding: encoding.name() });
     }
-    Err(EncodingError::Utf16 { line: text.matches('\n').count() + 1 })
+    Ok(text)
 }
 
 /// Replaces non-breaking and wide spaces in RON or JSON with ASCII spaces, and removes zero-width
@@ -154,15 +118,13 @@ mod tests {
     fn all_encodings_decode_to_the_same_text() {
         let wide =
             |unit: fn(u16) -> [u8; 2]| TEXT.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
-        let forms: [Vec<u8>; 8] = [
+        let forms: [Vec<u8>; 6] = [
             TEXT.into(),
             format!("\u{feff}{TEXT}").into(),
             TEXT.replace('\n', "\r\n").into(),
             TEXT.replace('\n', "\r").into(),
             [&[0xFF, 0xFE][..], &wide(u16::to_le_bytes)].concat(),
             [&[0xFE, 0xFF][..], &wide(u16::to_be_bytes)].concat(),
-            wide(u16::to_le_bytes),
-            wide(u16::to_be_bytes),
         ];
         for (index, form) in forms.into_iter().enumerate() {
             assert_eq!(decode_bytes(form).as_deref(), Ok(TEXT), "form {index}");
@@ -174,9 +136,12 @@ mod tests {
         let message = |bytes: &[u8]| {
             decode_bytes(bytes.to_vec()).expect_err("the bytes are rejected").to_string()
         };
-        assert!(message(b"a\nf\xFCr").starts_with("line 2, column 2: the byte 0xFC is not UTF-8"));
-        assert!(message(b"\xFF\xFEa\0\n\0b").starts_with("line 2: half a character"));
-        assert!(message(b"\xFF\xFEa\0\x00\xD8b\0").starts_with("line 1: half a character"));
+        assert!(message(b"a\nf\xFCr").starts_with("line 2, column 2: this is not UTF-8"));
+        assert!(message(b"\xEF\xBF\xBD\nf\xFCr").starts_with("line 2, column 2:"));
+        assert!(message(b"\xFF\xFEa\0\n\0b").starts_with("line 2, column 1: this is not UTF-16"));
+        assert!(
+            message(b"\xFF\xFEa\0\x00\xD8b\0").starts_with("line 1, column 2: this is not UTF-16")
+        );
     }
 
     #[test]

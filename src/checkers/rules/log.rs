@@ -139,10 +139,7 @@ impl Log {
         let mut decoder = LogDecoder::new(&options);
         let mut head = Vec::new();
         lines.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-        let is_utf_16 = matches!(
-            head[..],
-            [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [_, 0, _, 0, ..] | [0, _, 0, ..]
-        );
+        let is_utf_16 = matches!(head[..], [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..]);
         let has_lone_returns = head.contains(&b'\r') && !head.contains(&b'\n');
         if !is_utf_16
             && !has_lone_returns

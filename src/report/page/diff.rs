@@ -3,17 +3,13 @@
 //! ```text
 //!   old   State { calls: {7: Open, 8: Open}, next: 9, … }
 //!   new   State { calls: {7: Done, 8: Open}, next: 9, … }
-//!         ╰─── keep 19 ───╯╰drop 4, insert "Done"╯     one hunk per difference
+//!         ╰── keep 16 ───╯╰drop 8, insert "7: Done,"╯     one hunk per difference
 //! ```
 //!
-//! A formatted state is long, and each step changes little of it. The algorithm follows Cohen's
-//! patience diff. Texts are split at commas and brackets, and tokens that occur exactly once in
-//! both are anchors. The longest common subsequence of anchors is kept, and each gap is trimmed of
-//! its common prefix and suffix. The result may not be minimal, but takes near-linear instead of
-//! quadratic time.
+//! A formatted state is long, and each step changes little of it. The texts are compared in tokens,
+//! which end at commas and opening brackets.
 
-use crate::base::order::Order as _;
-use std::ops::Range;
+use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 /// One edit. Lengths are in UTF-16 code units, as in JavaScript.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,117 +24,31 @@ pub(super) struct Hunk<'a> {
 
 /// Returns the hunks that turn `old` into `new`, from left to right.
 pub(super) fn diff<'a>(old: &str, new: &'a str) -> Vec<Hunk<'a>> {
+    let old = tokens(old);
+    let new_tokens = tokens(new);
     let mut hunks = Vec::new();
-    let mut done = 0;
-    let mut add = |gap: &RangePair| {
-        let gap = gap.trimmed(old, new);
-        if gap.old.is_empty() && gap.new.is_empty() {
-            return;
+    let mut keep = 0;
+    let mut rest = new;
+    for change in capture_diff_slices(Algorithm::Myers, &old, &new_tokens) {
+        let old_length = old[change.old_range()].iter().map(|token| utf16_len(token)).sum();
+        let new_bytes = new_tokens[change.new_range()].iter().map(|token| token.len()).sum();
+        let insert;
+        (insert, rest) = rest.split_at(new_bytes);
+        if change.tag() == DiffTag::Equal {
+            keep += old_length;
+        } else {
+            hunks.push(Hunk { keep: std::mem::take(&mut keep), drop: old_length, insert });
         }
-        let keep = utf16_len(&old[done..gap.old.start]);
-        let drop = utf16_len(&old[gap.old.clone()]);
-        hunks.push(Hunk { keep, drop, insert: &new[gap.new.clone()] });
-        done = gap.old.end;
-    };
-    let changed = RangePair { old: 0..old.len(), new: 0..new.len() }.trimmed(old, new);
-    let mut from = (changed.old.start, changed.new.start);
-    for (one, other) in anchors(&old[changed.old.clone()], &new[changed.new.clone()]) {
-        let one = shifted(one, changed.old.start);
-        let other = shifted(other, changed.new.start);
-        add(&RangePair { old: from.0..one.start, new: from.1..other.start });
-        from = (one.end, other.end);
     }
-    add(&RangePair { old: from.0..changed.old.end, new: from.1..changed.new.end });
     hunks
 }
 
-/// Corresponding byte ranges in the old and new text.
-struct RangePair {
-    old: Range<usize>,
-    new: Range<usize>,
-}
-
-impl RangePair {
-    /// Removes the common prefix and suffix.
-    fn trimmed(&self, old: &str, new: &str) -> Self {
-        let one = &old[self.old.clone()];
-        let other = &new[self.new.clone()];
-        let is_equal = |(one, other): &(u8, u8)| one == other;
-        let mut prefix = one.bytes().zip(other.bytes()).take_while(is_equal).count();
-        while !one.is_char_boundary(prefix) {
-            prefix -= 1;
-        }
-        let one = &one[prefix..];
-        let other = &other[prefix..];
-        let mut suffix = one.bytes().rev().zip(other.bytes().rev()).take_while(is_equal).count();
-        while !one.is_char_boundary(one.len() - suffix) {
-            suffix -= 1;
-        }
-        Self {
-            old: self.old.start + prefix..self.old.end - suffix,
-            new: self.new.start + prefix..self.new.end - suffix,
-        }
-    }
+fn tokens(text: &str) -> Vec<&str> {
+    text.split_inclusive([',', '{', '[', '(', '·']).collect()
 }
 
 fn utf16_len(text: &str) -> u32 {
     (if text.is_ascii() { text.len() } else { text.encode_utf16().count() }) as u32
-}
-
-fn shifted(range: Range<usize>, by: usize) -> Range<usize> {
-    range.start + by..range.end + by
-}
-
-/// Returns the ranges of the longest common subsequence of tokens that are unique in both texts.
-fn anchors(old: &str, new: &str) -> Vec<(Range<usize>, Range<usize>)> {
-    /// The minimum length of a text that is diffed by unique tokens. Shorter texts are cheaper to
-    /// replace entirely.
-    const ANCHORED_LEN_MIN: usize = 48;
-    if old.len() < ANCHORED_LEN_MIN || new.len() < ANCHORED_LEN_MIN {
-        return Vec::new();
-    }
-    let mut tokens = Vec::new();
-    for (is_new, text) in [(false, old), (true, new)] {
-        tokens.extend(tokenize(text).into_iter().map(|at| (&text[at.clone()], is_new, at)));
-    }
-    tokens.order_by_key(|&(token, is_new, _)| (token, is_new));
-    let mut unique: Vec<(Range<usize>, Range<usize>)> = tokens
-        .chunk_by(|one, other| one.0 == other.0)
-        .filter_map(|occurrences| match occurrences {
-            [(_, false, one), (_, true, other)] => Some((one.clone(), other.clone())),
-            _ => None,
-        })
-        .collect();
-    unique.order_by_key(|(one, _)| one.start);
-    longest_increasing(&unique)
-}
-
-/// Splits text after commas, opening brackets and `·`.
-fn tokenize(text: &str) -> Vec<Range<usize>> {
-    let marks = text.match_indices([',', '{', '[', '(', '·']);
-    let ends = marks.map(|(at, mark)| at + mark.len()).chain([text.len()]);
-    let parts = ends.scan(0, |start, end| Some(std::mem::replace(start, end)..end));
-    parts.filter(|token| !token.is_empty()).collect()
-}
-
-/// Returns a longest subsequence of `pairs` whose second ranges are increasing.
-fn longest_increasing(pairs: &[(Range<usize>, Range<usize>)]) -> Vec<(Range<usize>, Range<usize>)> {
-    // `ends[k]` is the smallest tail of a subsequence of length k + 1; `before` holds predecessors.
-    let mut ends: Vec<usize> = Vec::new();
-    let mut before: Vec<Option<usize>> = Vec::new();
-    for (index, (_, other)) in pairs.iter().enumerate() {
-        let length = ends.partition_point(|end| pairs[*end].1.start < other.start);
-        before.push(length.checked_sub(1).map(|last| ends[last]));
-        if length == ends.len() { ends.push(index) } else { ends[length] = index }
-    }
-    let mut chosen = Vec::new();
-    let mut next = ends.last().copied();
-    while let Some(index) = next {
-        chosen.push(pairs[index].clone());
-        next = before[index];
-    }
-    chosen.reverse();
-    chosen
 }
 
 #[cfg(test)]

@@ -8,7 +8,9 @@
 //! round large integers and reorder keys.
 
 use crate::base::text::diagnostic::suggest;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::{Deserialize, DeserializeOwned, Deserializer, MapAccess, Visitor};
+use serde_json::value::RawValue;
+use std::fmt;
 
 /// Formats text as a JSON string.
 pub(crate) fn quote(text: &str) -> String {
@@ -25,9 +27,7 @@ pub(crate) struct Object<'a> {
 
 impl<'a> Object<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
-        let parts = split(text, '{', "an object")?;
-        let member = |[name, value]: &[&'a str; 2]| (&name[1..name.len() - 1], *value);
-        Ok(Self { members: parts.as_chunks().0.iter().map(member).collect(), known: Vec::new() })
+        serde_json::from_str(text).map_err(|error| describe(&error, "an object"))
     }
 
     /// Returns the name and the text of each member.
@@ -66,6 +66,29 @@ impl<'a> Object<'a> {
     }
 }
 
+/// A map would lose the order of the members, and one that is repeated.
+impl<'a> Deserialize<'a> for Object<'a> {
+    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self { members: Vec::new(), known: Vec::new() })
+    }
+}
+
+impl<'a> Visitor<'a> for Object<'a> {
+    type Value = Self;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<M: MapAccess<'a>>(mut self, mut map: M) -> Result<Self, M::Error> {
+        while let Some((name, value)) = map.next_entry::<&RawValue, &RawValue>()? {
+            let quoted = name.get();
+            self.members.push((&quoted[1..quoted.len() - 1], value.get()));
+        }
+        Ok(self)
+    }
+}
+
 /// Decodes the value of the member `name`.
 pub(crate) fn decode<T: DeserializeOwned>(name: &str, text: &str) -> Result<T, String> {
     serde_json::from_str(text).map_err(|error| {
@@ -86,26 +109,13 @@ pub(crate) fn unknown<'k>(kind: &str, name: &str, known: impl Iterator<Item = &'
 
 /// Returns the text of each item of an array.
 pub(crate) fn items(text: &str) -> Result<Vec<&str>, String> {
-    split(text, '[', "an array")
+    let items: Vec<&RawValue> =
+        serde_json::from_str(text).map_err(|error| describe(&error, "an array"))?;
+    Ok(items.into_iter().map(RawValue::get).collect())
 }
 
-/// Returns the values inside a bracket, including the keys of an object.
-fn split<'a>(text: &'a str, bracket: char, expected: &str) -> Result<Vec<&'a str>, String> {
-    serde_json::from_str::<IgnoredAny>(text).map_err(|error| format!("not JSON: {error}"))?;
-    let inside = text.trim_start().strip_prefix(bracket);
-    let mut rest = inside.ok_or_else(|| format!("expected {expected}"))?;
-    let mut parts = Vec::new();
-    loop {
-        rest = rest.trim_start_matches([',', ':', ' ', '\t', '\r', '\n']);
-        if rest.starts_with([']', '}']) {
-            return Ok(parts);
-        }
-        let mut values = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
-        values.next().and_then(Result::ok).expect("the text is valid JSON");
-        let value;
-        (value, rest) = rest.split_at(values.byte_offset());
-        parts.push(value);
-    }
+fn describe(error: &serde_json::Error, expected: &str) -> String {
+    if error.is_data() { format!("expected {expected}") } else { format!("not JSON: {error}") }
 }
 
 /// Formats bytes as the text of a member `data`.
