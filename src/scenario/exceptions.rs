@@ -95,13 +95,11 @@ impl Plan {
 
     /// Formats a setting as the scenario writes it, or else with its value `node` and its origin.
     fn describe_setting(&self, path: &str, text: &str, node: &SyntaxNode) -> String {
-        let tree = SyntaxTree::parse(&self.text).ok();
-        let written =
-            tree.as_ref().and_then(|it| it.find(&self.text, &format!("protocol.{path}")).ok());
+        let written = self.tree.find(&self.text, &format!("protocol.{path}")).ok();
         if let Some(written) = written {
             return format!("`{path}: {}`", scenario_syntax(&self.text, written, None));
         }
-        let mut preset_values = presets::of(&self.text).into_iter().flat_map(|it| it.values);
+        let mut preset_values = presets::of(self).into_iter().flat_map(|it| it.values);
         let origin = match preset_values.any(|it| it.setting == path) {
             true => "from its preset",
             false => "the default",

@@ -151,13 +151,14 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
         assert!(!errors.is_empty(), "a scenario is refused only with a reason");
         LoadError { text: text.clone(), mistakes: errors }
     };
-    let tree = SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?;
+    let tree = Arc::new(SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?);
     // The other errors of a newer file would only mislead.
     ModelVersion::parse(text, &tree.root).map_err(fail)?;
     check_rule_count(text, &tree.root).map_err(fail)?;
     let mut loader = Loader {
         registry,
         text,
+        tree: &tree,
         root: &tree.root,
         draft: None,
         is_trial: false,
@@ -175,7 +176,7 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
             if let Some(settings) = chaos {
                 if let Some(edited) = settings.edit_rules(edited, &tree.root) {
                     let mut plan = load(registry, name, &edited)?;
-                    plan.warnings.extend(chaos::moved_deadlines(&plan.text));
+                    plan.warnings.extend(chaos::moved_deadlines(&plan.text, &plan.tree.root));
                     return Ok(plan);
                 }
                 let is_built_in = registry.is_built_in(&plan.protocol);
@@ -198,10 +199,12 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
 pub(super) fn errors_without_help(
     registry: &Registry,
     text: &str,
-    root: &SyntaxNode,
+    tree: SyntaxTree,
 ) -> Vec<Diagnostic> {
+    let tree = &Arc::new(tree);
+    let root = &tree.root;
     let mut loader =
-        Loader { registry, text, root, draft: None, is_trial: true, errors: Vec::new() };
+        Loader { registry, text, tree, root, draft: None, is_trial: true, errors: Vec::new() };
     let scenario = loader.collect_errors(decode_scenario(text, root));
     if let Some(node) = chaos::section(text, root) {
         loader.collect_errors(chaos::parse(text, root, node));
@@ -226,9 +229,17 @@ pub(super) fn load_with_draft(
     text: &str,
     draft: &Draft,
 ) -> Option<Plan> {
-    let root = &SyntaxTree::parse(text).ok()?.root;
-    let mut loader =
-        Loader { registry, text, root, draft: Some(draft), is_trial: false, errors: Vec::new() };
+    let tree = &Arc::new(SyntaxTree::parse(text).ok()?);
+    let root = &tree.root;
+    let mut loader = Loader {
+        registry,
+        text,
+        tree,
+        root,
+        draft: Some(draft),
+        is_trial: false,
+        errors: Vec::new(),
+    };
     let empty_span = crate::base::text::source::Span { start: 0, end: 0 };
     let scenario = selection::decode_scenario(text, &public_sections(text, root), empty_span);
     let scenario = loader.collect_errors(scenario);
@@ -244,6 +255,7 @@ struct Loader<'a> {
     is_trial: bool,
     registry: &'a Registry,
     text: &'a str,
+    tree: &'a Arc<SyntaxTree>,
     root: &'a SyntaxNode,
     errors: Vec<Diagnostic>,
 }
@@ -337,15 +349,17 @@ impl Loader<'_> {
         }
         Some(Plan {
             name: name.to_owned(),
-            title: scenario.title,
+            title: scenario.title.clone(),
             protocol: self.decode_field("protocol")?.name.to_owned(),
             text: self.text.to_owned(),
             configured: protocol,
             catalog,
             setup: Arc::new(setup),
             checks,
-            expect: scenario.expect,
+            expect: scenario.expect.clone(),
             sweep: scenario.sweep,
+            tree: Arc::clone(self.tree),
+            scenario,
             warnings,
         })
     }

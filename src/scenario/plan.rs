@@ -10,7 +10,7 @@
 use super::{
     accounting::{self, CheckGaps, FinishedRun},
     explanation, findings,
-    model::{Expect, Sweep},
+    model::{Expect, Scenario, Sweep},
     run::{PANIC, RuleReport, Run, is_program_failure},
     slicing::{self, NewChecker},
 };
@@ -45,7 +45,6 @@ use std::{
 };
 
 /// A scenario that can be run.
-#[non_exhaustive]
 pub struct Plan {
     /// The scenario's file stem.
     pub name: String,
@@ -55,6 +54,10 @@ pub struct Plan {
     pub protocol: String,
     /// The source text, after edits.
     pub text: String,
+    /// The syntax of that text.
+    pub(crate) tree: Arc<SyntaxTree>,
+    /// Its settings as written, before names are resolved.
+    pub(crate) scenario: Scenario,
     /// The protocol with its settings.
     #[doc(hidden)]
     pub configured: Box<dyn ConfiguredProtocol>,

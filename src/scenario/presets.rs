@@ -21,6 +21,7 @@ mod databases;
 mod services;
 mod stores;
 
+use super::plan::Plan;
 use crate::{
     base::{
         settings::{FieldSchema, SettingsSchema},
@@ -75,9 +76,12 @@ pub fn all() -> impl Iterator<Item = &'static Preset> {
     [brokers::ALL, databases::ALL, stores::ALL, services::ALL].into_iter().flatten()
 }
 
-/// Returns the preset that a scenario's text selects, if any.
-pub fn of(text: &str) -> Option<&'static Preset> {
-    let root = SyntaxTree::parse(text).ok()?.root;
+/// Returns the preset that a scenario selects, if any.
+pub fn of(plan: &Plan) -> Option<&'static Preset> {
+    selected(&plan.text, &plan.tree.root)
+}
+
+fn selected(text: &str, root: &SyntaxNode) -> Option<&'static Preset> {
     let protocol = root.field(text, "protocol")?;
     let name = preset_name(text, preset_field(text, protocol)?)?;
     let applies = |preset: &&Preset| preset.protocols.contains(&protocol.name(text).unwrap_or(""));
@@ -86,7 +90,8 @@ pub fn of(text: &str) -> Option<&'static Preset> {
 
 /// Returns whether a scenario's preset makes FIFO the default order of its links.
 pub(super) fn defaults_to_fifo(text: &str) -> bool {
-    text.contains(FIELD) && of(text).is_some_and(|preset| preset.network_order().is_some())
+    let preset = || selected(text, &SyntaxTree::parse(text).ok()?.root);
+    text.contains(FIELD) && preset().is_some_and(|preset| preset.network_order().is_some())
 }
 
 /// Returns the `preset` field of a protocol's settings.

@@ -33,7 +33,6 @@ use std::sync::{Arc, LazyLock};
 
 /// One finished run.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Run {
     /// The scenario's title.
     pub title: String,

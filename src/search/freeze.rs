@@ -130,8 +130,7 @@ impl Plan {
 
 /// Returns the source text of a top-level field of the scenario.
 fn field_source(plan: &Plan, path: &str) -> Option<String> {
-    let tree = SyntaxTree::parse(&plan.text).ok()?;
-    let node = tree.root.field(&plan.text, path)?;
+    let node = plan.tree.root.field(&plan.text, path)?;
     Some(node.text(&plan.text).to_owned())
 }
 

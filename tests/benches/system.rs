@@ -177,7 +177,7 @@ fn main() {
         ),
         ("faults", "[]"),
     ];
-    let cases = [
+    let cases = vec![
         ("saga_choreography/swarm", plan(&shipped_text("saga_choreography/swarm"), &[]), 200),
         ("system/checkout", plan(&checkout, &[]), 40),
         ("system/checkout, idle", plan(&checkout, &idle), 40),
@@ -194,11 +194,11 @@ fn main() {
         ("1,000 jobs with webhooks", plan(&jobs_scenario(1_000, true), &[]), 10),
         ("a day with an hourly job", plan(HOURLY, &[]), 1),
     ];
-    let rounds: Vec<_> = (0..ROUNDS)
-        .map(|_| cases.each_ref().map(|(_, plan, seeds)| measure(plan, *seeds)))
+    let rounds: Vec<Vec<Cost>> = (0..ROUNDS)
+        .map(|_| cases.iter().map(|(_, plan, seeds)| measure(plan, *seeds)).collect())
         .collect();
-    let median = |value: &dyn Fn(&[Cost; 15]) -> f64| {
-        let mut values: Vec<f64> = rounds.iter().map(value).collect();
+    let median = |value: &dyn Fn(&[Cost]) -> f64| {
+        let mut values: Vec<f64> = rounds.iter().map(|round| value(round)).collect();
         values.sort_by(f64::total_cmp);
         values[ROUNDS / 2]
     };

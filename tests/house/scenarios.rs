@@ -196,7 +196,7 @@ fn every_preset_has_a_violating_scenario_and_a_repaired_scenario() {
             .map(|ending| Shipped::named(&format!("presets/{}{ending}", preset.name)).plan());
         for plan in [&surprise, &repaired] {
             assert_eq!(
-                presets::of(&plan.text),
+                presets::of(plan),
                 Some(preset),
                 "the scenario of {} uses the preset",
                 plan.name

@@ -10,15 +10,14 @@
 
 use super::super::text::sanitize;
 use crate::{
-    base::{
-        order::Order as _,
-        text::source::{SyntaxNode, SyntaxTree},
-    },
+    base::{order::Order as _, text::source::SyntaxNode},
     checkers::CheckResult,
-    engine::faults::{FaultClass, WrittenRule},
     engine::{
         events::operations::OpOutcome,
-        faults::script::{InjectionPoint, RandomDecision},
+        faults::{
+            FaultClass, WrittenRule,
+            script::{InjectionPoint, RandomDecision},
+        },
         network::Endpoint,
     },
     report::{
@@ -218,8 +217,7 @@ struct RuleRow {
 }
 
 fn rules(run: &Run, plan: &Plan) -> Vec<RuleRow> {
-    let tree = SyntaxTree::parse(&plan.text).ok();
-    let faults = tree.as_ref().and_then(|tree| tree.find(&plan.text, "faults").ok());
+    let faults = plan.tree.find(&plan.text, "faults").ok();
     let row = |(written, rule): (WrittenRule<'_>, RuleReport)| {
         let named = |node: &&SyntaxNode| {
             let id = node.field(&plan.text, "id").and_then(|id| id.string(&plan.text));

@@ -92,8 +92,7 @@ impl EndlessExchange {
 
     /// Returns a warning at the scenario's protocol.
     pub(crate) fn warning(&self, plan: &Plan) -> Diagnostic {
-        let tree = SyntaxTree::parse(&plan.text).expect("a loaded scenario parses");
-        let protocol = tree.root.field(&plan.text, "protocol").unwrap_or(&tree.root);
+        let protocol = plan.tree.root.field(&plan.text, "protocol").unwrap_or(&plan.tree.root);
         Diagnostic::warning(Code::PanicInProtocol, protocol.anchor(), self.describe(&plan.catalog))
             .label("never quiet")
             .help("each message answers the one before, without a timer or a request in between")

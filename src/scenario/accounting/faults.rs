@@ -61,18 +61,17 @@ pub(super) fn untested(
     if results.iter().any(|result| matches!(result.verdict, Verdict::Violated(_))) {
         return Vec::new();
     }
-    let Ok(tree) = SyntaxTree::parse(&plan.text) else { return Vec::new() };
     let mut warnings = Vec::new();
     let mut last_during_workload = None;
     let parts = rules;
     let rules = RuleReport::merge_parts(parts);
     for (rule, written) in rules.iter().zip(WrittenRule::all(&plan.setup.rules)) {
         let index = written.position;
-        let Ok(node) = tree.find(&plan.text, &format!("faults[{index}].do")) else { continue };
+        let Ok(node) = plan.tree.find(&plan.text, &format!("faults[{index}].do")) else { continue };
         if rule.random || rule.counts.fired == 0 {
             continue;
         }
-        warnings.extend(unfired_parts(plan, &tree, &written, &parts[written.indexes.clone()]));
+        warnings.extend(unfired_parts(plan, &written, &parts[written.indexes.clone()]));
         if rule.counts.effects == 0 {
             if plan.warnings.iter().all(|earlier| earlier.span != node.span) {
                 warnings.push(no_effect(&rule.id, node.span));
@@ -96,7 +95,6 @@ pub(super) fn untested(
 /// Returns a warning if a rule fired at some of its occurrences or nodes, but not at all of them.
 fn unfired_parts(
     plan: &Plan,
-    tree: &SyntaxTree,
     rule: &WrittenRule<'_>,
     reports: &[RuleReport],
 ) -> Option<Diagnostic> {
@@ -115,7 +113,7 @@ fn unfired_parts(
     }
     let message =
         format!("the fault `{}` was injected only in part: there was no {event}", rule.first().id);
-    let when = tree.find(&plan.text, &format!("faults[{}].when", rule.position)).ok()?;
+    let when = plan.tree.find(&plan.text, &format!("faults[{}].when", rule.position)).ok()?;
     let help = "select fewer occurrences or nodes, or give the workload more requests";
     Some(Diagnostic::warning(Code::NeverFired, when.span, message).label("partly fired").help(help))
 }

@@ -38,11 +38,10 @@ pub(super) fn unsent(plan: &Plan, simulation: &dyn Simulation) -> Vec<Diagnostic
         let is_own = |client: ClientId| stream.clients.contains(&client.0);
         let unsent = simulation.stopped_clients().iter().filter(|it| is_own(it.client));
         let Some(earliest) = unsent.clone().map(|it| it.at).min() else { continue };
-        let Ok(tree) = SyntaxTree::parse(&plan.text) else { break };
         let sent = simulation.history().iter().filter(|it| is_own(it.client)).count();
         let (cause, fix) = cause_and_fix(&plan.setup, earliest);
         let all = plural(sent + unsent.count(), "follow-up call");
-        let span = span_of(&plan.text, &tree.root, index, "follows");
+        let span = span_of(&plan.text, &plan.tree.root, index, "follows");
         let warning =
             Diagnostic::warning(Code::NeverFired, span, format!("{cause} after {sent} of {all}"));
         warnings.push(warning.label("not all sent").help(fix));

@@ -80,7 +80,6 @@ impl Survey<'_> {
     pub(super) fn add_interruptions(&mut self, has_effect: &dyn Fn(&str) -> bool) {
         let Self { plan, system, tally, .. } = *self;
         let catalog = &plan.catalog;
-        let tree = SyntaxTree::parse(&plan.text).ok();
         let triggers = |role: &'static str| {
             system
                 .code
@@ -98,9 +97,7 @@ impl Survey<'_> {
             .flat_map(|rule| std::iter::repeat_n(rule.position, rule.parts.len()));
         for ((index, rule), position) in (0..).zip(&plan.setup.rules).zip(positions) {
             let Some(outage) = tally.activity.outage(index) else { continue };
-            let written = tree
-                .as_ref()
-                .and_then(|tree| tree.find(&plan.text, &format!("faults[{position}]")).ok());
+            let written = plan.tree.find(&plan.text, &format!("faults[{position}]")).ok();
             let offset = written.map_or(0, |node| node.span.start);
             for side in sides(&rule.what, catalog.nodes.len()) {
                 let role_of = |node: &NodeId| {

@@ -182,9 +182,8 @@ pub(super) fn cut_short(plan: &Plan, simulation: &dyn Simulation) -> Vec<Diagnos
         if let Some((sent, all)) =
             cut_by_end(plan, stream, simulation.history(), simulation.stopped_clients())
             && !is_cut_short(stream, simulation.stopped_clients())
-            && let Ok(tree) = SyntaxTree::parse(&plan.text)
         {
-            let span = span_of(&plan.text, &tree.root, index, "operations_max");
+            let span = span_of(&plan.text, &plan.tree.root, index, "operations_max");
             let (cause, help) = match has_early_until(plan, stream) {
                 true => ("`until` is reached", RAISE_UNTIL),
                 false => ("the run ends", LENGTHEN),
@@ -193,24 +192,21 @@ pub(super) fn cut_short(plan: &Plan, simulation: &dyn Simulation) -> Vec<Diagnos
             let warning = Diagnostic::warning(Code::NeverFired, span, message);
             warnings.push(warning.label("not all sent").help(help));
         }
-        if is_silent(&plan.setup, stream, simulation.history(), simulation.stopped_clients())
-            && let Ok(tree) = SyntaxTree::parse(&plan.text)
-        {
-            let span = span_of(&plan.text, &tree.root, index, "rate");
+        if is_silent(&plan.setup, stream, simulation.history(), simulation.stopped_clients()) {
+            let span = span_of(&plan.text, &plan.tree.root, index, "rate");
             let warning = Diagnostic::warning(Code::NeverFired, span, SILENT.to_owned());
             warnings.push(warning.label("none sent").help(RAISE_RATE));
         }
         if stream.until.is_some() || !is_cut_short(stream, simulation.stopped_clients()) {
             continue;
         }
-        let Ok(tree) = SyntaxTree::parse(&plan.text) else { break };
         let history = simulation.history().iter();
         let sent = history.filter(|entry| stream.clients.contains(&entry.client.0)).count();
         let progress = stream.operations.map_or("before their first request".to_owned(), |each| {
             let all = plural(each * stream.clients.len() as u64, "request");
             format!("after {sent} of their {all}")
         });
-        let span = span_of(&plan.text, &tree.root, index, "operations_max");
+        let span = span_of(&plan.text, &plan.tree.root, index, "operations_max");
         let message = format!("the quiet tail stops these clients {progress}");
         let warning = Diagnostic::warning(Code::NeverFired, span, message).label("not all sent");
         warnings.push(warning.help(format!("{CONTINUE}, or start them earlier")));

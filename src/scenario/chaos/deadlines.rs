@@ -59,9 +59,8 @@ pub(crate) fn original_offset(original: &str, edited: &str, offset: usize) -> us
 }
 
 /// Warns that the deadlines of an edited scenario no longer bound the time of work during faults.
-pub(in crate::scenario) fn moved_deadlines(text: &str) -> Option<Diagnostic> {
-    let tree = SyntaxTree::parse(text).ok()?;
-    let (rule, _) = *rules(text, &tree.root).first()?;
+pub(in crate::scenario) fn moved_deadlines(text: &str, root: &SyntaxNode) -> Option<Diagnostic> {
+    let (rule, _) = *rules(text, root).first()?;
     let message = "under aimed chaos, `within` counts from the end of faults".to_owned();
     let warning = Diagnostic::warning(Code::BadSetting, rule.field(text, "within")?.span, message);
     let help =

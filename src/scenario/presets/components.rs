@@ -100,15 +100,7 @@ impl Component<'_> {
 
     /// Returns whether the scenario's faults lose a message.
     fn has_lose_fault(self) -> bool {
-        SyntaxTree::parse(&self.plan.text).is_ok_and(|tree| {
-            let scenario = Component {
-                plan: self.plan,
-                system: self.system,
-                name: self.name,
-                settings: &tree.root,
-            };
-            scenario.has_variant("faults", "Lose")
-        })
+        Self { settings: &self.plan.tree.root, ..self }.has_variant("faults", "Lose")
     }
 
     fn has_correction(self, correction: Correction) -> bool {
@@ -166,13 +158,12 @@ pub(crate) fn omissions(plan: &Plan, reached: &Situations) -> Vec<Omission> {
 /// runs came near are first.
 fn omissions_of_model(plan: &Plan, reached: &Situations) -> Vec<Omission> {
     let scenario: &str = &plan.text;
-    if let Some(preset) = super::of(scenario) {
+    if let Some(preset) = super::of(plan) {
         let product = preset.system;
         let text = preset.left_out;
         return vec![Omission { product, components: Vec::new(), text, line: None, near: true }];
     }
-    let Ok(tree) = SyntaxTree::parse(scenario) else { return Vec::new() };
-    let protocol = tree.root.field(scenario, "protocol");
+    let protocol = plan.tree.root.field(scenario, "protocol");
     let Some(system) = protocol.filter(|protocol| protocol.name(scenario) == Some("System")) else {
         return Vec::new();
     };

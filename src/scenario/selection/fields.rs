@@ -20,6 +20,7 @@ use crate::{
     },
     scenario::{
         model::{Fault, FaultSpec, Group, Scenario, TriggerSpec},
+        plan::Plan,
         prelude::*,
     },
 };
@@ -45,8 +46,7 @@ impl RuleSelection {
     }
 
     /// Returns the selection of each fault rule of a valid scenario.
-    pub(crate) fn of_rules(text: &str) -> Vec<Self> {
-        let tree = SyntaxTree::parse(text).expect("a valid scenario parses");
+    pub(crate) fn of_rules(Plan { text, tree, .. }: &Plan) -> Vec<Self> {
         items(text, &tree.root, "faults").iter().map(|rule| Self::of(text, rule)).collect()
     }
 

@@ -122,7 +122,7 @@ impl Trial<'_> {
             ..written
         };
         let mut errors = match SyntaxTree::parse(&edited) {
-            Ok(tree) => errors_without_help(registry, &edited, &tree.root),
+            Ok(tree) => errors_without_help(registry, &edited, tree),
             Err(error) => return Some(error),
         };
         if self.trials.has_program {

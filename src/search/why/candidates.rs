@@ -88,11 +88,7 @@ pub(super) struct Candidates {
 
 impl Candidates {
     pub(super) fn of(failing: &FailingRun<'_>, relevance: &Relevance) -> Self {
-        let (Some(scenario), Ok(written)) =
-            (failing.scenario(), SyntaxTree::parse(&failing.plan.text))
-        else {
-            return Self::default();
-        };
+        let scenario = &failing.plan.scenario;
         let mut designs = restored_steps(&scenario.ablate);
         let protocol = failing
             .registry
@@ -100,7 +96,7 @@ impl Candidates {
             .find(|known| known.name() == failing.plan.protocol);
         designs.extend(protocol.iter().flat_map(|known| known.alternatives()).map(declared));
         if failing.is_system() {
-            designs.extend(repairs(failing, &written, relevance));
+            designs.extend(repairs(failing, &failing.plan.tree, relevance));
         }
         let settings = failing.plan.configured.settings();
         let roots = [
@@ -122,7 +118,7 @@ impl Candidates {
             let changes = &mut derived;
             let timers = &mut timers;
             let unvaried = &mut unvaried;
-            let written = &written;
+            let written = &failing.plan.tree;
             let mut walk = Walk { failing, relevance, written, text, changes, timers, unvaried };
             let root = SettingNode { path: path.to_owned(), node: &tree.root, parent: None };
             walk.visit(&root, schema);

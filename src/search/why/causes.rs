@@ -64,13 +64,13 @@ fn removal(what: &str, path: &str, value: &str, detail: Option<Refinement>) -> R
 /// followed by those that narrow down its cause.
 pub(super) fn find_causes(experimenter: &mut Experimenter<'_>) -> Vec<Experiment> {
     let failing = experimenter.failing;
-    let Some(scenario) = failing.scenario() else { return Vec::new() };
-    let mut removals = fault_removals(&failing, &scenario);
+    let scenario = &failing.plan.scenario;
+    let mut removals = fault_removals(&failing, scenario);
     removals.extend(chaos_removals(&failing));
     let rules: Vec<Change> =
         removals.iter().map(|it| it.change.clone()).filter(removes_rule).collect();
-    removals.extend(noise_removals(&failing, &scenario));
-    removals.extend(script_removals(&failing.plan.protocol, &scenario));
+    removals.extend(noise_removals(&failing, scenario));
+    removals.extend(script_removals(&failing.plan.protocol, scenario));
     if failing.has_hosts() {
         // Any other latency or length gives real servers another run, which may pass by chance.
         removals.retain(|it| !is_about_timing(&it.change));

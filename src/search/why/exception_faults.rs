@@ -35,8 +35,8 @@ pub(super) fn with_fault(plan: &Plan, fault: &str, index: u64) -> Option<Vec<Ove
     if fault.may_occur(&plan.setup) {
         return Some(Vec::new());
     }
-    let scenario = Scenario::parse(&plan.text)?;
-    let builder = Builder { plan, scenario: &scenario, index };
+    let scenario = &plan.scenario;
+    let builder = Builder { plan, scenario, index };
     let mut sets = Vec::new();
     for part in fault.parts.iter().filter(|part| !part.may_occur(&plan.setup)) {
         sets.extend(builder.add(*part)?);
@@ -115,7 +115,7 @@ impl Builder<'_> {
 
     /// Turns the scenario's own crashes or damaged sectors into faults of this class.
     fn convert_rules(&self, class: FaultClass) -> Option<Vec<Override>> {
-        let selections = RuleSelection::of_rules(&self.plan.text);
+        let selections = RuleSelection::of_rules(self.plan);
         let mut sets = Vec::new();
         let mut targets = Vec::new();
         for (index, rule) in self.scenario.faults.iter().enumerate() {

@@ -13,8 +13,7 @@ use super::{
 };
 use crate::{
     base::digest::hash_text,
-    checkers::CheckResult,
-    checkers::services::cluster::proves_nothing,
+    checkers::{CheckResult, services::cluster::proves_nothing},
     engine::{
         faults::RuleCounts,
         observe::counters::Counters,
@@ -22,7 +21,6 @@ use crate::{
     },
     scenario::{
         load::{edit, load},
-        model::Scenario,
         plan::{Runner, is_unexercised},
     },
     search::{
@@ -187,11 +185,6 @@ impl FailingRun<'_> {
             return EVENTS_PER_RUN;
         }
         (events * self.event_cost()).max(EVENTS_PER_RUN)
-    }
-
-    /// Returns the scenario as written, before names are resolved.
-    pub(super) fn scenario(&self) -> Option<Scenario> {
-        Scenario::parse(&self.plan.text)
     }
 
     fn summarize(

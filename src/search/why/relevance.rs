@@ -73,8 +73,7 @@ impl Relevance {
             };
         };
         let mut names = involved.roles.iter().map(|role| (*role).to_owned()).collect::<Vec<_>>();
-        let faults = failing.scenario().map(|scenario| scenario.faults).unwrap_or_default();
-        for (index, fault) in faults.iter().enumerate() {
+        for (index, fault) in failing.plan.scenario.faults.iter().enumerate() {
             let path = fault_path(index, &fault.id);
             let mut helpful = causes.iter().filter(|cause| experimenter.helps(cause));
             if helpful.any(|cause| cause.change.sets.iter().any(|(set, _)| *set == path)) {

@@ -93,10 +93,10 @@ pub(super) fn repairs(
             .all(|(path, _)| outside.iter().any(|handler| path.starts_with(&handler.path)))
     });
 
-    let rules = failing.scenario().map(|scenario| scenario.faults).unwrap_or_default();
+    let rules = &failing.plan.scenario.faults;
     changes
         .into_iter()
-        .map(|change| faults::follow_steps(failing, &system.code, &rules, change))
+        .map(|change| faults::follow_steps(failing, &system.code, rules, change))
         .collect()
 }
 

@@ -10,7 +10,7 @@
 use super::{Override, workloads::WrittenWorkload};
 use crate::{
     base::text::source::{SyntaxKind, SyntaxNode},
-    scenario::{model::Scenario, write::line},
+    scenario::write::line,
     search::prelude::*,
     vocabulary::blueprint::actions::ActionKind,
 };
@@ -18,10 +18,10 @@ use crate::{
 /// Returns the overrides that make work and disks slower by a factor. The run gets that much more
 /// time, so that no rule fails only because the work is unfinished.
 pub(super) fn slower(plan: &Plan, factor: u64) -> Vec<Override> {
-    let scenario = Scenario::parse(&plan.text).expect("a plan's text is a scenario");
+    let scenario = &plan.scenario;
     let mut durations = vec![("disk.force".to_owned(), line(&scenario.disk.force))];
     durations.extend(computations(plan));
-    durations.extend(external_latencies(&plan.text));
+    durations.extend(external_latencies(plan));
 
     let scaled = durations.into_iter().map(|(path, value)| (path, multiply(&value, factor)));
     let idle_time = Duration::from_nanos(scenario.run.r#for.as_nanos().saturating_mul(factor - 1));
@@ -41,8 +41,7 @@ fn computations(plan: &Plan) -> Vec<Override> {
 }
 
 /// Returns the path and the text of each latency that an external operation states.
-fn external_latencies(text: &str) -> Vec<Override> {
-    let tree = SyntaxTree::parse(text).expect("a loaded scenario parses");
+fn external_latencies(Plan { text, tree, .. }: &Plan) -> Vec<Override> {
     let mut found = Vec::new();
     for (external, settings) in entries(text, tree.find(text, "protocol.externals").ok()) {
         for (operation, settings) in entries(text, settings.field(text, "operations")) {

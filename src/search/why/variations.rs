@@ -56,8 +56,8 @@ pub(super) fn variations(
     mut moments: Vec<u64>,
     count: u64,
 ) -> Vec<Variation> {
-    let scenario = &Scenario::parse(&changed.text).expect("a plan's text is a scenario");
-    let selections = &RuleSelection::of_rules(&changed.text);
+    let scenario = &changed.scenario;
+    let selections = &RuleSelection::of_rules(changed);
     let changed = &*changed.catalog;
     let first = scenario.faults.iter().filter_map(start_nanos).min();
     moments.retain(|moment| first.is_some_and(|first| first != *moment));

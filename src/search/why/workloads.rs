@@ -12,7 +12,6 @@
 use super::Override;
 use crate::{
     base::text::source::SyntaxNode,
-    scenario::model::Scenario,
     search::{prelude::*, scale::Scale},
 };
 
@@ -22,7 +21,6 @@ const SPACED_REQUESTS: u64 = 10;
 /// The workload of a scenario, as it is written.
 pub(super) struct WrittenWorkload<'a> {
     plan: &'a Plan,
-    tree: SyntaxTree,
 }
 
 /// An entry of `Calls` or `Requests`, or the whole of any other workload.
@@ -60,16 +58,16 @@ impl Entry<'_> {
 
 impl<'a> WrittenWorkload<'a> {
     pub(super) fn of(plan: &'a Plan) -> Self {
-        Self { plan, tree: SyntaxTree::parse(&plan.text).expect("a loaded scenario parses") }
+        Self { plan }
     }
 
     fn name(&self) -> Option<&str> {
-        self.tree.root.field(&self.plan.text, "workload")?.name(&self.plan.text)
+        self.plan.tree.root.field(&self.plan.text, "workload")?.name(&self.plan.text)
     }
 
     fn entries(&self) -> Vec<Entry<'_>> {
         let text = &self.plan.text;
-        let Some(node) = self.tree.root.field(text, "workload") else { return Vec::new() };
+        let Some(node) = self.plan.tree.root.field(text, "workload") else { return Vec::new() };
         let Some(list) = node.items().first() else {
             return vec![Entry { text, path: "workload".to_owned(), node }];
         };
@@ -107,7 +105,7 @@ impl<'a> WrittenWorkload<'a> {
 
     /// Returns the overrides that add idle time to the end of the run, or none if it has that much.
     pub(super) fn with_idle_time(&self, time: Duration) -> Vec<Override> {
-        let run = Scenario::parse(&self.plan.text).expect("a plan's text is a scenario").run;
+        let run = &self.plan.scenario.run;
         let tail = run.quiet_tail.unwrap_or(Duration::ZERO);
         let lengthen = |(path, length): (&str, Duration)| {
             let nanos = length.as_nanos().saturating_add(time.as_nanos());
@@ -141,7 +139,7 @@ impl<'a> WrittenWorkload<'a> {
         }
 
         if !sets.is_empty() {
-            let scenario = Scenario::parse(&self.plan.text).expect("a plan's text is a scenario");
+            let scenario = &self.plan.scenario;
             let growth = gaps(SPACED_REQUESTS + entries.len() as u64);
             let length = scenario.run.r#for.as_nanos().saturating_add(growth);
             sets.push(("run.for".to_owned(), Duration::from_nanos(length).to_string()));

@@ -11,12 +11,7 @@
 
 use crate::base::order::CollectTree as _;
 use crate::{
-    base::{
-        draws::Draws,
-        ids::EventId,
-        order::Order as _,
-        text::source::{SyntaxNode, SyntaxTree},
-    },
+    base::{draws::Draws, ids::EventId, order::Order as _, text::source::SyntaxNode},
     engine::{
         faults::{
             FaultAction,
@@ -26,7 +21,6 @@ use crate::{
     },
     scenario::{
         chaos,
-        model::Scenario,
         plan::Plan,
         run::Run,
         script::{DeliverySpec, MessageLine},
@@ -36,10 +30,8 @@ use crate::{
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(super) fn faults(plan: &Plan, run: &Run) -> Option<Value> {
-    let text = &plan.text;
-    let scenario = Scenario::parse(&plan.text)?;
-    let tree = SyntaxTree::parse(text).ok()?;
+pub(super) fn faults(plan: &Plan, run: &Run) -> Value {
+    let Plan { text, tree, scenario, .. } = plan;
     let items = |path| tree.find(text, path).map_or(&[][..], SyntaxNode::items);
     let rules = scenario.faults.iter().zip(items("faults")).map(|(fault, node)| {
         let parts = run.rules.iter().filter(|rule| rule.id == fault.id);
@@ -64,7 +56,7 @@ pub(super) fn faults(plan: &Plan, run: &Run) -> Option<Value> {
             "links": [],
         })
     });
-    Some(rules.chain(chaos_faults(plan, run)).chain(lost).collect())
+    rules.chain(chaos_faults(plan, run)).chain(lost).collect()
 }
 
 /// Lists the rules that chaos drew and injected, each with the setting that switches its kind off.

@@ -21,7 +21,7 @@ use crate::{
     protocols::workload,
     scenario::{
         chaos::{self, ChaosSettings},
-        model::{Clients, Clocks, Disk, Network, Phases, Scenario},
+        model::{Clients, Clocks, Disk, Network, Phases},
         plan::Plan,
         registry::Registry,
     },
@@ -106,10 +106,7 @@ fn has_inactive_default(setting: &Setting, all: &[Setting]) -> bool {
 
 /// Returns all settings, each after the section that contains it.
 pub(super) fn settings_and_sections(registry: &Registry, plan: &Plan) -> Vec<Setting> {
-    let text = &plan.text;
-    let (Ok(tree), Some(scenario)) = (SyntaxTree::parse(text), Scenario::parse(text)) else {
-        return Vec::new();
-    };
+    let Plan { text, tree, scenario, .. } = plan;
     let protocol = registry.nameable_protocols().find(|known| known.name() == plan.protocol);
     let workload = tree.root.field(text, "workload").and_then(|node| node.name(text));
     let workload = workload::SETTINGS.iter().find(|known| Some(known.name) == workload);

@@ -55,7 +55,7 @@ impl ScenarioRunner<'_> {
             Some(key) if !run.is_unrecorded() => self.print_key(judged, key, &reports),
             _ => self.print_summary(judged, reports),
         }
-        environment.print(&match presets::of(&plan.text) {
+        environment.print(&match presets::of(plan) {
             Some(preset) => footer(preset),
             None => omissions_footer(account.shown_omissions(self.arguments.verbose)),
         });

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     base::playground_module::not_in_playground,
-    scenario::{guard, load::edit, model::Scenario, write::line},
+    scenario::{guard, load::edit, write::line},
     search::{
         guard::{MINIMAL_SEED, Part},
         near::NearBudget,
@@ -298,7 +298,7 @@ fn faults_at_their_times(
     }
     let run = CapturedRun::of(minimal, Seed(MINIMAL_SEED), experimenter.failing.catch).run;
     _ = experimenter.charge(experimenter.failing.cost_of(run.counters.events));
-    let scenario = Scenario::parse(&minimal.text)?;
+    let scenario = &minimal.scenario;
     let mut sets = Vec::new();
     for decision in &run.decisions {
         let RandomDecision::Strike(injection) = decision else { continue };

@@ -79,7 +79,7 @@ impl SerialRuns {
     /// Has no run if the scenario cannot run serially, or violates the rule with any requests.
     pub(super) fn of(experimenter: &mut Experimenter<'_>) -> Self {
         let plan = experimenter.failing.plan;
-        let requests = requests(&experimenter.failing.captured.run, &plan.text);
+        let requests = requests(&experimenter.failing.captured.run, plan);
         let refusing = system_of(plan).race.operations.iter().filter(|it| it.may_refuse);
         let refusing: Vec<_> = [None].into_iter().chain(refusing.map(|it| Some(it.name))).collect();
         let variants =
@@ -223,8 +223,7 @@ fn original(experimenter: &mut Experimenter<'_>, mut variant: Variant) -> Option
 }
 
 /// Returns the first requests of a run and the first one of each other operation, without double clicks.
-fn requests(run: &Run, text: &str) -> Vec<String> {
-    let tree = SyntaxTree::parse(text).expect("a loaded scenario parses");
+fn requests(run: &Run, Plan { text, tree, .. }: &Plan) -> Vec<String> {
     let streams = tree.find(text, "workload[0]").map_or(&[][..], |list| list.items());
     let has_repeats = streams.iter().any(|stream| stream.field(text, "repeats").is_some());
     let history = CustomHistory::of(run);
@@ -292,7 +291,7 @@ impl Variant {
         let mut instant: Vec<Override> = computations
             .map(|action| (code.path_of(action), "Compute(Fixed(\"1us\"))".to_owned()))
             .collect();
-        let tree = SyntaxTree::parse(&plan.text).expect("a loaded scenario parses");
+        let tree = &plan.tree;
         for operation in system.race.operations.iter().filter(|_| pace == Pace::Prompt) {
             let path = operation.name.as_str().replacen('.', ".operations.", 1);
             instant.push((format!("protocol.externals.{path}.latency"), "None".to_owned()));
