@@ -27,7 +27,7 @@ use crate::{
     base::{
         model_version::{Correction, ModelVersion},
         settings::{Bounds, Described as _},
-        text::{decode::decode_parsed, source::PathError},
+        text::source::{PathError, unwrapped},
     },
     engine::{
         api::{
@@ -137,6 +137,24 @@ pub(crate) const KINDS: [(FaultKind, &str, &str); 14] = [
 ];
 
 impl ChaosSettings {
+    /// Validates the section of the scenario at `root`.
+    pub(super) fn errors(&self, text: &str, root: &SyntaxNode) -> Vec<Diagnostic> {
+        let node = section(text, root).expect("the settings come from that section");
+        let out_of_bounds = |BadSetting { field, reason }| {
+            let span = node.field(text, field).unwrap_or(node).span;
+            Diagnostic::error(Code::BadSetting, span, reason).label("here")
+        };
+        let reserved = |id: &SyntaxNode| {
+            let name = id.string(text).filter(|name| Chaos::is_rule_id(name))?;
+            let message = format!("the rule id `{name}` is already used by chaos");
+            let error = Diagnostic::error(Code::DuplicateRule, id.span, message);
+            Some(error.label("duplicate id").help("give this rule another id"))
+        };
+        let rules = root.field(text, "faults").map_or(&[][..], SyntaxNode::items);
+        let clashes = rules.iter().filter_map(|rule| reserved(rule.field(text, "id")?));
+        self.refused().into_iter().map(out_of_bounds).chain(clashes).collect()
+    }
+
     /// Returns the text that replaces the scenario's, if the mode changes its rules.
     pub(super) fn edit_rules(&self, edited: &EditedText, root: &SyntaxNode) -> Option<EditedText> {
         (self.mode == ChaosMode::Aimed).then(|| deadlines::counted_after_faults(edited, root))?
@@ -164,7 +182,8 @@ impl ChaosSettings {
 
 /// Returns the section, unless it is absent or `None`.
 pub(crate) fn section<'n>(text: &str, root: &'n SyntaxNode) -> Option<&'n SyntaxNode> {
-    root.field(text, SECTION).filter(|node| node.text(text) != "None")
+    let node = unwrapped(root.field(text, SECTION)?, text);
+    (node.text(text) != "None").then_some(node)
 }
 
 /// Applies `--chaos` or `--chaos=aimed`. The scenario's own section keeps its other settings.
@@ -177,29 +196,6 @@ pub(super) fn apply_flag(edited: &mut EditedText, flag: &str) -> Result<(), Path
         (None, false) => edited.set(SECTION, "()", flag),
         (None, true) => edited.set(SECTION, AIMED_SECTION, flag),
     }
-}
-
-/// Parses and validates the section at `node` of the scenario at `root`.
-pub(super) fn parse(
-    text: &str,
-    root: &SyntaxNode,
-    node: &SyntaxNode,
-) -> Result<ChaosSettings, Vec<Diagnostic>> {
-    let settings: ChaosSettings = decode_parsed(text, node, node.span)?;
-    let out_of_bounds = |BadSetting { field, reason }| {
-        let span = node.field(text, field).unwrap_or(node).span;
-        Diagnostic::error(Code::BadSetting, span, reason).label("here")
-    };
-    let reserved = |id: &SyntaxNode| {
-        let name = id.string(text).filter(|name| Chaos::is_rule_id(name))?;
-        let message = format!("the rule id `{name}` is already used by chaos");
-        let error = Diagnostic::error(Code::DuplicateRule, id.span, message);
-        Some(error.label("duplicate id").help("give this rule another id"))
-    };
-    let rules = root.field(text, "faults").map_or(&[][..], SyntaxNode::items);
-    let clashes = rules.iter().filter_map(|rule| reserved(rule.field(text, "id")?));
-    let errors: Vec<_> = settings.refused().into_iter().map(out_of_bounds).chain(clashes).collect();
-    if errors.is_empty() { Ok(settings) } else { Err(errors) }
 }
 
 /// Adds the chaos rules to a plan, and the quiet tail that they need. `root` is its syntax.

@@ -3,9 +3,6 @@
 //! ```text
 //!   crash_images: (atomic_bytes: 1, kept: [(fault: "power", write: 2, bytes: [(0, 100)])])
 //! ```
-//!
-//! The public types of a scenario's disk and faults cannot gain fields, so this is a section of its own,
-//! which the loader reads beside them.
 
 use super::{
     model::{Fault, FaultSpec},
@@ -15,7 +12,6 @@ use crate::{
     base::{
         draws::name_hash,
         model_version::{Correction, ModelVersion},
-        text::decode::decode_parsed,
     },
     engine::storage::{
         disk::SECTOR_BYTES,
@@ -94,14 +90,6 @@ impl KeptLine {
 }
 
 impl CrashImages {
-    /// Reads the section of the scenario at `root`, or returns the defaults.
-    pub(super) fn parse(text: &str, root: &SyntaxNode) -> Result<Self, Vec<Diagnostic>> {
-        match root.field(text, SECTION) {
-            Some(node) => decode_parsed(text, node, node.span),
-            None => Ok(Self::default()),
-        }
-    }
-
     /// Returns the section in scenario syntax, or `None` if it has only defaults.
     pub(super) fn text(&self) -> Option<String> {
         let mut fields = Vec::new();

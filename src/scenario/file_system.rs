@@ -3,12 +3,9 @@
 //! ```text
 //!   file_system: Posix
 //! ```
-//!
-//! The public type of a scenario's disk cannot gain fields, so the loader reads this one beside it.
 
-use super::model::{Fault, FaultSpec};
+use super::model::{Fault, FaultSpec, Scenario};
 use crate::{
-    base::text::decode::decode_parsed,
     engine::{sim::runner::Catalog, storage::file_system::FileSystem},
     scenario::prelude::*,
 };
@@ -17,19 +14,18 @@ use crate::{
 pub(crate) const SECTION: &str = "file_system";
 
 /// Returns the file system of the scenario at `root`.
-pub(super) fn parse(
+pub(super) fn resolve(
     text: &str,
     root: &SyntaxNode,
     catalog: &Catalog,
-    faults: &[Fault],
+    scenario: &Scenario,
 ) -> Result<FileSystem, Vec<Diagnostic>> {
-    let stated = root.field(text, SECTION);
-    let file_system = match stated {
-        Some(node) => decode_parsed(text, node, node.span)?,
+    let file_system = match scenario.file_system {
+        Some(stated) => stated,
         None if catalog.traced_program.is_empty() => FileSystem::Simple,
         None => FileSystem::Ext4,
     };
-    let span = stated.unwrap_or(root).span;
+    let span = root.field(text, SECTION).unwrap_or(root).span;
 
     if file_system == FileSystem::Simple {
         if catalog.traced_program.is_empty() {
@@ -41,7 +37,7 @@ pub(super) fn parse(
         return Err(vec![error.offer(Offer::new("write ", fixes))]);
     }
     let nodes = root.field(text, "faults").map_or(&[][..], SyntaxNode::items);
-    match faults.iter().enumerate().find(|(_, fault)| keeps_sectors(fault)) {
+    match scenario.faults.iter().enumerate().find(|(_, fault)| keeps_sectors(fault)) {
         None => Ok(file_system),
         Some((index, Fault { id, .. })) => {
             let message =

@@ -111,13 +111,13 @@ impl GuardSettings {
 }
 
 impl Guard {
-    /// Reads and validates both sections of the scenario at `root`. `checks` is `None` if some have errors.
+    /// Validates both sections of the scenario at `root`. `checks` is `None` if some have errors.
     pub(super) fn load(
         text: &str,
         root: &SyntaxNode,
+        settings: Option<GuardSettings>,
         checks: Option<&[ConfiguredCheck]>,
     ) -> Result<Option<Self>, Vec<Diagnostic>> {
-        let settings = GuardSettings::parse(text, root)?;
         let mut errors = original::errors(text, root);
         if let (Some(section), Some(checks)) = (root.field(text, SECTION), checks) {
             errors.extend(unchecked_properties(text, section, checks));

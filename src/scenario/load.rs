@@ -22,7 +22,7 @@ use super::{
     applicability, chaos,
     guard::{self, Guard},
     hosts, invariants, missing_program,
-    model::{Clients, Order, Scenario, public_sections},
+    model::{Clients, Order, Scenario},
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
     presets, request_fields,
     resolve::{ERRORS_MAX, Resolver, check_rule_count, compile},
@@ -165,15 +165,13 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
         errors: Vec::new(),
     };
     let scenario = loader.collect_errors(decode_scenario(text, &tree.root));
-    let chaos = chaos::section(text, &tree.root);
-    let chaos = chaos.and_then(|node| loader.collect_errors(chaos::parse(text, &tree.root, node)));
     let plan = loader.plan(name, scenario);
     missing_program::drop_consequences(&mut loader.errors);
     match plan {
         Some(mut plan) if loader.errors.is_empty() => {
             super::node_limit::check(&plan, &tree.root).map_err(|error| fail(vec![*error]))?;
             guard::install_near_runs(registry, &mut plan)?;
-            if let Some(settings) = chaos {
+            if let Some(settings) = plan.scenario.chaos {
                 if let Some(edited) = settings.edit_rules(edited, &tree.root) {
                     let mut plan = load(registry, name, &edited)?;
                     plan.warnings.extend(chaos::moved_deadlines(&plan.text, &plan.tree.root));
@@ -206,9 +204,6 @@ pub(super) fn errors_without_help(
     let mut loader =
         Loader { registry, text, tree, root, draft: None, is_trial: true, errors: Vec::new() };
     let scenario = loader.collect_errors(decode_scenario(text, root));
-    if let Some(node) = chaos::section(text, root) {
-        loader.collect_errors(chaos::parse(text, root, node));
-    }
     loader.plan("", scenario);
     missing_program::drop_consequences(&mut loader.errors);
     loader.errors.order_by_key(|error| error.span);
@@ -216,10 +211,9 @@ pub(super) fn errors_without_help(
     loader.errors
 }
 
-/// Deserializes all sections that the public schema has.
 pub(super) fn decode_scenario(text: &str, root: &SyntaxNode) -> Result<Scenario, Vec<Diagnostic>> {
     let whole_text = crate::base::text::source::Span { start: 0, end: text.len() };
-    selection::decode_scenario(text, &public_sections(text, root), whole_text)
+    selection::decode_scenario(text, root, whole_text)
 }
 
 /// Loads generated text, taking the requests and the script from `draft`.
@@ -241,7 +235,7 @@ pub(super) fn load_with_draft(
         errors: Vec::new(),
     };
     let empty_span = crate::base::text::source::Span { start: 0, end: 0 };
-    let scenario = selection::decode_scenario(text, &public_sections(text, root), empty_span);
+    let scenario = selection::decode_scenario(text, root, empty_span);
     let scenario = loader.collect_errors(scenario);
     let mut plan = loader.plan(name, scenario).filter(|_| loader.errors.is_empty())?;
     accounting::after_loading(registry, &mut plan, root);
@@ -262,6 +256,9 @@ struct Loader<'a> {
 
 impl Loader<'_> {
     fn plan(&mut self, name: &str, scenario: Option<Scenario>) -> Option<Plan> {
+        if let Some(settings) = scenario.as_ref().and_then(|scenario| scenario.chaos) {
+            self.errors.extend(settings.errors(self.text, self.root));
+        }
         let protocol = self.protocol();
         let mut workload = self.workload(protocol.as_deref());
         let protocol = protocol.filter(|_| self.may_start_application(scenario.as_ref()));
@@ -278,7 +275,9 @@ impl Loader<'_> {
         let mut checks = self.checks(catalog.as_ref(), &salvaged);
         self.add_invariants(&mut checks, catalog.as_deref(), scenario.as_ref());
         let valid_checks = (self.errors.is_empty() && catalog.is_some()).then_some(&checks[..]);
-        let guard = self.collect_errors(Guard::load(self.text, self.root, valid_checks)).flatten();
+        let guard = scenario.as_ref().and_then(|scenario| scenario.guard.clone());
+        let guard =
+            self.collect_errors(Guard::load(self.text, self.root, guard, valid_checks)).flatten();
         let scenario = scenario?;
         self.check_expectation(&scenario, &checks);
         self.check_sweep(&scenario);

@@ -13,10 +13,9 @@
 pub use super::faults::FaultSpec;
 
 use super::{
-    chaos, crash_images, file_system, guard,
+    chaos, crash_images, guard,
     script::ScriptText,
     selection::{NodeGroup, Occurrences},
-    version,
 };
 use crate::engine::storage::file_system::FileSystem;
 use crate::{
@@ -24,7 +23,6 @@ use crate::{
         quantity::PartsPerMillion,
         sampler::Distribution,
         settings::{ArgumentSchema, Bounds, Described, Quantity, SettingsSchema},
-        text::source::SyntaxKind,
         time::serialize_as_text,
     },
     engine::{
@@ -38,7 +36,6 @@ use crate::{
     scenario::prelude::*,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::IgnoredAny};
-use std::borrow::Cow;
 
 crate::settings! {
     /// A scenario file.
@@ -62,7 +59,7 @@ crate::settings! {
         #[serde(default)]
         pub service: Vec<Service>,
         /// The client workload and its settings. A protocol without clients needs none, and neither does a `System` whose services only run workers.
-        #[serde(default = "no_workload")]
+        #[serde(default)]
         pub workload: DeferredValue,
         /// The total time that a client waits for an operation, including retries.
         #[serde(default = "patience")]
@@ -105,7 +102,31 @@ crate::settings! {
         pub ties: TieBreak,
         /// The duration of the run and of its final fault-free period.
         pub run: Phases,
+        /// Random faults, drawn for each seed.
+        #[serde(default)]
+        pub(crate) chaos: Option<chaos::ChaosSettings>,
+        /// Decides what a crash, a failed sync and a full disk do to files. Defaults to `Simple`, or to
+        /// `Ext4` for a traced program.
+        #[serde(default, deserialize_with = "stated")]
+        pub(crate) file_system: Option<FileSystem> as FileSystem,
+        /// The disk's atomic unit, and the unsynced writes that survive a crash.
+        #[serde(default)]
+        pub(crate) crash_images: crash_images::CrashImages,
+        /// Makes the scenario a regression test of one property.
+        #[serde(default, deserialize_with = "stated")]
+        pub(crate) guard: Option<guard::GuardSettings> as guard::GuardSettings,
+        /// In a guard, the sections with which its bug was found.
+        #[serde(default)]
+        pub original: DeferredValue,
+        /// In a saved run, the version of the models. Omit it otherwise.
+        #[serde(default)]
+        pub version: DeferredValue,
     }
+}
+
+/// Reads a section that may be absent, but cannot be written as `None` or `Some(…)`.
+fn stated<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(from).map(Some)
 }
 
 impl Scenario {
@@ -114,28 +135,6 @@ impl Scenario {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         super::load::decode_scenario(text, &SyntaxTree::parse(text).ok()?.root).ok()
     }
-}
-
-/// Returns a scenario's syntax tree without the fields that the public `Scenario` cannot hold.
-pub(super) fn public_sections<'n>(text: &str, root: &'n SyntaxNode) -> Cow<'n, SyntaxNode> {
-    let mut root = Cow::Borrowed(root);
-    for name in [
-        chaos::SECTION,
-        crash_images::SECTION,
-        file_system::SECTION,
-        guard::SECTION,
-        guard::ORIGINAL,
-        version::FIELD,
-    ] {
-        // A repeated field stays, and is rejected.
-        if root.field(text, name).is_some()
-            && let SyntaxKind::Fields(fields) = &mut root.to_mut().kind
-            && let Some(first) = fields.iter().position(|field| field.name(text) == name)
-        {
-            fields.remove(first);
-        }
-    }
-    root
 }
 
 fn patience() -> Duration {
@@ -162,12 +161,8 @@ pub const SECTIONS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<guard::GuardSettings>("guard"),
 ];
 
-const fn no_workload() -> DeferredValue {
-    DeferredValue
-}
-
-/// A placeholder for a value that serde skips and a registry entry parses later.
-#[derive(Clone, Copy, Debug)]
+/// A placeholder for a value that serde skips, and a registry entry or the loader parses.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct DeferredValue;
 
 /// The registry entry has the schema.

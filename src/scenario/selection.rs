@@ -1,12 +1,13 @@
-//! The spellings that select several nodes or occurrences, which the public types cannot hold.
+//! The spellings that select several nodes or occurrences, which `FaultSpec` and `TriggerSpec`
+//! do not hold.
 //!
 //! ```text
-//!   node: ["p1", "p2"] ──fields──▶ the public `Scenario` gets a stand-in, `Any`
+//!   node: ["p1", "p2"] ──fields──▶ the `Scenario` gets a stand-in, `Any`
 //!                      └─expand──▶ one engine rule for p1 and one for p2, both with the rule's id
 //! ```
 //!
 //! The types here are the syntax of those fields, and also their schema in `explain` and in editors.
-//! A field with a single name or number is still read by the public type.
+//! A field with a single name or number is read by the rule's own type.
 
 mod expand;
 mod fields;

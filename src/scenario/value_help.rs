@@ -22,7 +22,7 @@ mod sections;
 mod steps;
 mod trial;
 
-use super::{chaos, model::Scenario};
+use super::model::Scenario;
 use crate::{
     base::{
         order::Order as _,
@@ -277,10 +277,7 @@ fn value_at<'a>(
                 let schema = schema_of(checkers::SETTINGS, node)?;
                 value = TypedValue { text, field, node, schema };
             }
-            (chaos::SECTION, _) => {
-                value = TypedValue { text, field, node, schema: chaos::ChaosSettings::form() };
-            }
-            ("script", _) => return None,
+            ("script" | "original" | "version", _) => return None,
             _ => {}
         }
     }

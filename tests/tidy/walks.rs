@@ -41,7 +41,7 @@ fn every_check_follows_the_checklist_in_the_hacking_guide() {
 }
 
 #[test]
-fn every_private_section_follows_the_checklist_in_the_hacking_guide() {
+fn every_section_follows_the_checklist_in_the_hacking_guide() {
     assert_checklist_followed(
         "A section of a scenario",
         &["crash_images", "guard"].map(String::from),

@@ -25,6 +25,7 @@ use super::diagnostic::Diagnostic;
 pub use self::edit::{EditedText, splice};
 pub(crate) use self::edit::{comma_after, indentation};
 pub use self::path::PathError;
+pub(crate) use self::path::unwrapped;
 
 /// A half-open byte range in a source text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -41,17 +41,16 @@ pub(super) fn budget(budget: Budget, tolerance: FaultTolerance) -> EngineBudget 
 }
 
 impl super::Loader<'_> {
-    /// Reads `file_system` and the section `crash_images`.
+    /// Resolves `file_system` and the section `crash_images`.
     pub(super) fn crash_model(
         &mut self,
         scenario: &Scenario,
         catalog: &Catalog,
         warnings: &mut Vec<Diagnostic>,
     ) -> CrashModel {
-        let file_system = file_system::parse(self.text, self.root, catalog, &scenario.faults);
+        let file_system = file_system::resolve(self.text, self.root, catalog, scenario);
         let file_system = self.collect_errors(file_system).unwrap_or_default();
-        let images = self.collect_errors(CrashImages::parse(self.text, self.root));
-        let images = images.unwrap_or_default();
+        let images = &scenario.crash_images;
         for diagnostic in images.check(self.text, self.root, &scenario.faults, file_system) {
             match diagnostic.severity {
                 Severity::Error => self.errors.push(diagnostic),
@@ -59,7 +58,7 @@ impl super::Loader<'_> {
             }
         }
         // The loader may still simulate a scenario that has errors.
-        let images = if self.errors.is_empty() { images } else { CrashImages::default() };
+        let images = if self.errors.is_empty() { images } else { &CrashImages::default() };
         let disk = self.root.field(self.text, "disk");
         let states_failed_sync =
             disk.is_some_and(|it| it.field(self.text, "failed_sync").is_some());

@@ -20,7 +20,7 @@ use crate::{
 pub(in crate::scenario) const EXPANSION_MAX: usize = 10_000;
 
 impl Resolver<'_> {
-    /// Returns the parts of a rule. `rule` is its resolved public form, and `room` the number of
+    /// Returns the parts of a rule. `rule` is its resolved form with stand-ins, and `room` the number of
     /// parts that the scenario may still have.
     pub(in crate::scenario) fn expand(
         &mut self,
@@ -94,7 +94,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// Returns the target of each part; none if the public form is exact.
+    /// Returns the target of each part; none if the rule has no stand-in.
     fn targets(&mut self, targets: &Targets, action: &SyntaxNode) -> Vec<FaultTarget> {
         let each = match targets {
             Targets::Nodes(names) => self.listed_nodes(names, action),

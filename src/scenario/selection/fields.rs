@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A stand-in is exact for the sides of a partition, for `SlowLink` and for `nodes`. Otherwise it is
-//! only the closest public value, and code that needs the real one asks [`RuleSelection`].
+//! only the closest value, and code that needs the real one asks [`RuleSelection`].
 
 use super::{NodeGroup, Occurrences, Side, Targets};
 use crate::{
@@ -35,7 +35,7 @@ pub(crate) struct RuleSelection {
     /// The trigger's `peer`, or the `to` of `EachMessage`.
     pub(super) peers: Option<NodeGroup>,
     pub(super) occurrences: Option<Occurrences>,
-    /// The path within the rule, and the text, of each field that the public form cannot hold.
+    /// The path within the rule, and the text, of each field that has a stand-in.
     written: Vec<(String, String)>,
 }
 
@@ -51,7 +51,7 @@ impl RuleSelection {
     }
 
     /// Returns the overrides that put the selection back after `section`, `when` or `do`, of the rule
-    /// at `path` has been replaced by its public form.
+    /// at `path` has been replaced by its text with stand-ins.
     pub(crate) fn restore(&self, path: &str, section: &str) -> Vec<(String, String)> {
         let fields = self.written.iter().filter(|(field, _)| field.starts_with(section));
         fields.map(|(field, value)| (format!("{path}.{field}"), value.clone())).collect()
@@ -99,8 +99,7 @@ impl RuleGroups {
     }
 }
 
-/// Deserializes a scenario, and checks that `part` of the text is valid RON. `root` has only the
-/// sections of the public type.
+/// Deserializes a scenario, and checks that `part` of the text is valid RON.
 pub(in crate::scenario) fn decode_scenario(
     text: &str,
     root: &SyntaxNode,
@@ -161,7 +160,7 @@ fn items<'n>(text: &str, node: &'n SyntaxNode, field: &str) -> &'n [SyntaxNode] 
     node.field(text, field).map_or(&[], SyntaxNode::items)
 }
 
-/// Reads single fields, and notes that the public types must not read them.
+/// Reads single fields, and notes that the rule's own types must not read them.
 struct FieldReader<'t> {
     text: &'t str,
     omissions: Omissions,
@@ -180,7 +179,7 @@ impl<'t> FieldReader<'t> {
         decode_field(self.text, field, value).map_err(|errors| self.errors.extend(errors)).ok()
     }
 
-    /// Like `read`, but leaves a single name to the public type, for which any text is a name.
+    /// Like `read`, but leaves a single name to the rule's own type, for which any text is a name.
     fn read_unless_name<T: DeserializeOwned>(
         &mut self,
         owner: &SyntaxNode,

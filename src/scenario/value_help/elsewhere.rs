@@ -25,13 +25,15 @@ use crate::{
     },
     engine::sim::runner::ProtocolFactory,
     protocols::workload,
-    scenario::{faults::FaultSpec, model::Scenario, prelude::*},
+    scenario::{chaos, faults::FaultSpec, guard, model::Scenario, prelude::*, version},
 };
 
 /// The number of settings that the help of one error points to.
 const POINTERS_MAX: usize = 2;
 /// The longest path that is searched, such as `protocol.call.timeout`.
 const DEPTH_MAX: usize = 3;
+/// The sections that change what a scenario is for, and so stand for no single setting.
+const UNSEARCHED: [&str; 4] = [chaos::SECTION, guard::SECTION, guard::ORIGINAL, version::FIELD];
 
 /// How well a setting matches a name, from worst to best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +105,7 @@ impl UnknownField<'_> {
             collect((workload.form)(), &["workload"], &mut all);
         }
         collect(Scenario::form(), &[], &mut all);
+        all.retain(|it| !UNSEARCHED.contains(it.parents.first().unwrap_or(&it.field.name)));
         all
     }
 

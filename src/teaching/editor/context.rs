@@ -17,17 +17,8 @@ use crate::{
         text::{source::Span, spellings::synonym},
     },
     checkers,
-    engine::storage::file_system::FileSystem,
     protocols::workload,
-    scenario::{
-        chaos::ChaosSettings,
-        crash_images::{self, CrashImages},
-        file_system,
-        guard::{self, GuardSettings},
-        model::Scenario,
-        presets,
-        registry::Registry,
-    },
+    scenario::{model::Scenario, presets, registry::Registry},
 };
 
 pub(super) const SCENARIO: &str = "Scenario";
@@ -39,30 +30,6 @@ pub(super) const POSITIONS: [&str; 4] = ["0", "1", "2", "3"];
 const NOTHING: Schema = Schema::Tuple(&[]);
 
 /// The fields that the loader reads before it decodes their struct.
-const CHAOS: FieldSchema = FieldSchema {
-    name: "chaos",
-    meaning: "Random faults, drawn for each seed.",
-    form: Option::<ChaosSettings>::form,
-    bounds: Bounds::NONE,
-};
-const CRASH_IMAGES: FieldSchema = FieldSchema {
-    name: crash_images::SECTION,
-    meaning: "The disk's atomic unit, and the unsynced writes that survive a crash.",
-    form: CrashImages::form,
-    bounds: Bounds::NONE,
-};
-const FILE_SYSTEM: FieldSchema = FieldSchema {
-    name: file_system::SECTION,
-    meaning: "Decides what a crash, a failed sync and a full disk do to files.",
-    form: FileSystem::form,
-    bounds: Bounds::NONE,
-};
-const GUARD: FieldSchema = FieldSchema {
-    name: guard::SECTION,
-    meaning: "Makes the scenario a regression test of one property.",
-    form: GuardSettings::form,
-    bounds: Bounds::NONE,
-};
 const PRESET: FieldSchema = FieldSchema {
     name: "preset",
     meaning: "A real product whose defaults replace those of the protocol.",
@@ -216,7 +183,6 @@ impl<'a> Context<'a> {
     fn extra_fields(&self, own: &[FieldSchema]) -> Vec<FieldSchema> {
         let has_preset = |name| presets::all().any(|preset| preset.protocols.contains(&name));
         match self.trail[..] {
-            [SCENARIO] => vec![CHAOS, CRASH_IMAGES, FILE_SYSTEM, GUARD],
             [SCENARIO, "checks", _] if own.iter().all(|it| it.name != ONLY.name) => vec![ONLY],
             [SCENARIO, "protocol", name] if has_preset(name) => vec![PRESET],
             _ => Vec::new(),

@@ -184,7 +184,7 @@ fn child<'n>(node: &'n SyntaxNode, part: PathSegment, text: &str) -> Option<&'n 
 }
 
 /// Unwraps `Some(…)`, which is transparent to paths.
-pub(super) fn unwrapped<'n>(node: &'n SyntaxNode, text: &str) -> &'n SyntaxNode {
+pub(crate) fn unwrapped<'n>(node: &'n SyntaxNode, text: &str) -> &'n SyntaxNode {
     match node.items() {
         [inner] if node.name(text) == Some("Some") => unwrapped(inner, text),
         _ => node,
