@@ -14,6 +14,7 @@ from pathlib import Path
 
 import catalog
 import soak
+import times
 from catalog import TARGET, CheckError, matching, require_matches
 from jobs import SECONDS_MAX, Job, Outcome, Runner, in_order
 
@@ -35,12 +36,18 @@ def selected(names: Sequence[str], filters: Sequence[str]) -> set[str]:
     return set(matching(names, filters) if filters else names)
 
 
+def times_file() -> Path:
+    return TARGET / "test-times.txt"
+
+
 def summarize(outcomes: Sequence[Outcome]) -> bool:
-    """Prints the most expensive jobs and the failures, and returns whether all jobs passed."""
+    """Stores the times, prints the highest and the failures, and returns whether all passed."""
+    times.store(times_file(), outcomes)
     minutes = sum(outcome.cpu_seconds for outcome in outcomes) / 60
     print(f"\nThe most expensive tests, of {minutes:.1f} minutes of CPU time in all:")
     for outcome in sorted(outcomes, key=lambda outcome: -outcome.cpu_seconds)[:10]:
         print(f"{outcome.cpu_seconds:10.1f} s  {outcome.job}")
+    print(f"{times_file()} has the latest time of every test.")
     failed = [outcome.job for outcome in outcomes if not outcome.has_passed]
     for job in failed:
         print(f"FAILED {shlex.join(job.repetition())}")
@@ -78,7 +85,8 @@ def long(filters: Sequence[str], executables: dict[str, str]) -> bool:
 
     runner = Runner(executables, SECONDS_MAX["long"])
     chosen = selected(list(fixed), filters)
-    outcomes = list(runner.run(in_order([job for name, job in fixed.items() if name in chosen])))
+    jobs = [job for name, job in fixed.items() if name in chosen]
+    outcomes = list(runner.run(in_order(times.longest_first(times_file(), jobs))))
     if soaked:
         key = f"{git('rev-parse', 'HEAD')} {datetime.now(timezone.utc).date()}"
         deadline = max(deadline, time.monotonic() + 60 * NEW_SEEDS_MINUTES_MIN)
@@ -127,7 +135,7 @@ def release(filters: Sequence[str], executables: dict[str, str], built_from: str
 
     pending = [Job(name) for name in names if name in chosen and name not in passed]
     runner = Runner(executables, SECONDS_MAX["release"], shows_passes=True)
-    for outcome in runner.run(in_order(pending)):
+    for outcome in runner.run(in_order(times.longest_first(times_file(), pending))):
         outcomes.append(outcome)
         if outcome.has_passed and digest_of_checkout() == built_from:
             with progress.open("a") as file:

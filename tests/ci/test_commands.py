@@ -17,6 +17,7 @@ import catalog
 import jobs
 import main
 import soak
+import times
 from catalog import CheckError
 from jobs import Job
 
@@ -66,6 +67,17 @@ class Commands(unittest.TestCase):
         self.assertNotIn("lib/a::one", self.call(main.long, "seeds/"))
         self.assertEqual(self.call(main.release, "lib/*::one"), {"lib/b::one"})
         self.assertRaisesRegex(CheckError, "lib/a::", self.call, main.release, "two", "lib/a::")
+
+    def test_times_outlast_a_run_of_other_tests_and_order_the_next(self) -> None:
+        file = main.times_file()
+        file.write_text("9.0 lib/b::two\n5.0 lib/a::one\n")
+
+        self.call(main.long, "one")
+
+        self.assertEqual(list(times.read(file)), ["lib/b::two", "lib/a::one"])
+        self.assertLess(times.read(file)["lib/a::one"], 5)
+        ordered = times.longest_first(file, [Job("lib/b::one"), Job("lib/b::two")])
+        self.assertEqual(ordered, [Job("lib/b::two"), Job("lib/b::one")])
 
     def test_release_repeats_only_what_has_not_passed_on_the_same_files(self) -> None:
         self.commands["lib/b::two"] = "echo $((6 * 7)); false"
