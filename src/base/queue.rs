@@ -121,7 +121,7 @@ impl EventQueue {
     }
 
     /// Returns the number of entries, including cancelled ones.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.keys.len() + self.wheel.as_ref().map_or(0, |wheel| wheel.len())
     }
 

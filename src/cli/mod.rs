@@ -168,8 +168,8 @@ struct Environment<'a> {
 /// program that adds its own protocols, checks or workloads.
 ///
 /// Reads the process arguments, and writes results to stdout and progress and errors to stderr.
-/// Usage errors and protocol panics are reported and mapped to an [exit code](exit::Code); they do
-/// not unwind into the caller.
+/// Usage errors and protocol panics are reported and mapped to an exit code; they do not unwind
+/// into the caller.
 pub fn main_with(registry: &Registry) -> ExitCode {
     call(registry, std::env::args_os()).into()
 }

@@ -43,8 +43,9 @@ pub use crate::base::settings::{BadSetting, UnusedSetting};
 /// `explore` tells two states apart by what `Serialize` and `Debug` write.
 ///
 /// A protocol needs a name, its five types, [`topology`](Self::topology), [`new`](Self::new) and
-/// [`on_message`](Self::on_message). [`Invariant`] has a complete example, and
-/// [`unused`](super::unused) has types for a protocol without settings, records, timers or steps.
+/// [`on_message`](Self::on_message). [`Invariant`] has a complete example. A protocol without
+/// settings, records, timers or steps uses [`NoSettings`](super::unused::NoSettings), `NoRecords`,
+/// `NoTimers` or `NoSteps`.
 pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     /// The protocol's name in scenario files, such as `TwoPhaseCommit`.
     const NAME: &'static str;

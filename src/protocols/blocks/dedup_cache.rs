@@ -71,7 +71,7 @@ impl<K: Ord + Clone, V> DedupCache<K, V> {
     }
 
     /// Returns the number of entries.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.values.len()
     }
 

@@ -64,7 +64,7 @@ impl VisitedSet {
     }
 
     /// Returns the number of states.
-    pub fn len(&self) -> u32 {
+    pub(crate) fn len(&self) -> u32 {
         self.used
     }
 
