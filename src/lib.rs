@@ -10,16 +10,20 @@
 //!                               └ Checkers: four verdicts, with rechecked witnesses
 //! ```
 //!
-//! # For authors
+//! # The API
 //!
-//! `splitbrain new protocol NAME` generates a crate that uses all of these, with a bug to find.
+//! `splitbrain new protocol NAME` generates a crate that uses it, with a bug to find.
 //!
 //! | item | use |
 //! |---|---|
 //! | [`prelude`] | everything for a protocol, its invariants, its checker and its workload; start at [`Protocol`](prelude::Protocol) and [`Ctx`](prelude::Ctx) |
-//! | [`testing`] | sweeps a scenario from a `#[test]` |
-//! | [`Registry`](scenario::registry::Registry) | lists the protocols, workloads and checks that scenarios may use |
-//! | [`cli::main_with`] | the whole command line, with your registry |
+//! | [`steps!`], [`settings!`], [`words!`], [`embed!`] | declare a protocol's steps, settings, custom types and embedded enums |
+//! | [`testing`] | sweeps a scenario from a `#[test]`, or runs one seed |
+//! | [`cli::main_with`] | the whole command line, with your [`Registry`](prelude::Registry) |
+//! | [`playground::respond`] | answers the JSON requests of a page, also on WebAssembly |
+//!
+//! A program that uses only what this documentation shows keeps compiling, unless the book's page
+//! *Upgrading* has a step for it. Everything that is hidden here can change in any release.
 //!
 //! Additions to a registry work like the built-in entries in suggestions, `explain`, sweeps,
 //! ablation, exploration and shrinking.
@@ -33,33 +37,14 @@
 //! }
 //! ```
 //!
-//! # Other modules
-//!
-//! | task | module |
-//! |---|---|
-//! | read an example of a protocol | [`protocols::two_phase_commit`] |
-//! | test an existing library | [`engine::api::replayable`] wraps its state |
-//! | check guarantees | [`checkers`] consume [`engine::events::signal`]s and [`engine::events::facts`], and produce witnesses |
-//! | generate client requests | [`workload`], using [`engine::events::operations`] |
-//! | reuse protocol components | [`blocks`] |
-//! | load and validate a scenario | [`scenario`] |
-//! | find, shrink and explain failures | [`search`] varies seeds and faults; [`explore`] tries every event order |
-//! | measure | [`study`] |
-//! | present results | [`report`]: screens, timelines, diagrams, exports |
-//! | embed the simulator in a page | [`playground::respond`] answers JSON requests, also on WebAssembly |
-//!
 //! # A run
 //!
-//! A scenario is text. Loading it gives a [`Plan`](scenario::plan::Plan), whose runner takes seeds;
-//! equal seeds give equal runs.
+//! A scenario is text. Loading it gives a [`Plan`](testing::Plan), whose runner takes seeds; equal
+//! seeds give equal runs.
 //!
 //! ```
-//! use splitbrain::base::ids::Seed;
-//! use splitbrain::base::text::source::EditedText;
-//! use splitbrain::engine::observe::trace::Recording;
-//! use splitbrain::scenario::load::load;
-//! use splitbrain::scenario::plan::ExpectationResult;
-//! use splitbrain::scenario::registry::Registry;
+//! use splitbrain::prelude::{Registry, Seed};
+//! use splitbrain::testing::{EditedText, ExpectationResult, Recording, load};
 //!
 //! let text = r#"Scenario(
 //!     title: "one transfer",
@@ -76,20 +61,45 @@
 //! assert_eq!(plan.runner().run(Seed(7), Recording::Full).hash, run.hash);
 //! ```
 //!
+//! # The source
+//!
+//! The thirteen folders of `src` follow a run from its file to its picture.
+//!
+//! ```text
+//!   cli → { teaching, linux }      teaching → study → report → search → scenario → { protocols, checkers }
+//!   { protocols, checkers } → vocabulary → { engine, sql } → base      linux → engine
+//! ```
+//!
+//! | folder | has |
+//! |---|---|
+//! | `base` | ids, time, named random draws, and source text with positions |
+//! | `sql` | a subset of PostgreSQL, and the driver of a real server |
+//! | `engine` | the event loop, the network, the disks, the clocks and the faults |
+//! | `vocabulary` | the requests and facts that protocols, workloads and checkers share |
+//! | `protocols` | two-phase commit, sagas, quorums, logs and further patterns, and their workloads |
+//! | `checkers` | verdicts and their witnesses, for runs and for real systems' logs |
+//! | `scenario` | loads a file into a plan, and runs a seed |
+//! | `search` | sweeps, shrinking, guards, `why` and model checking |
+//! | `report` | stories, screens, diagrams and pages |
+//! | `study` | measurements over a grid of settings |
+//! | `teaching` | the course, the playground, the manual and the help in editors |
+//! | `linux` | a simulated kernel, and the tracer that runs real programs on it |
+//! | `cli` | the commands: arguments, files and threads |
+//!
 //! # Conventions
 //!
-//! - **Units.** [`base::time::Time`] and [`base::time::Duration`] are integer nanoseconds of
-//!   virtual time. Probabilities are [`base::quantity::Probability`] and rates are
-//!   [`base::quantity::Rate`]. Scenarios write them as `"5s"`, `"0.1%"` and `"50/s"`. Limits are
+//! - **Units.** [`Time`](prelude::Time) and [`Duration`](prelude::Duration) are integer nanoseconds
+//!   of virtual time. Probabilities are [`Probability`](prelude::Probability) and rates are
+//!   [`Rate`](prelude::Rate). Scenarios write them as `"5s"`, `"0.1%"` and `"50/s"`. Limits are
 //!   counts, never wall time.
-//! - **Ids.** A node's id is its index in [`topology`](engine::api::protocol::Protocol::topology).
-//!   Operation ids are allocated per client, and events are numbered in run order.
-//! - **Errors.** Invalid input yields a [`Diagnostic`](base::text::diagnostic::Diagnostic) with a
-//!   code, a position and a suggestion. Errors are reported together, and nothing is partially
-//!   applied. A violated guarantee yields a [`Verdict`](checkers::Verdict) with a witness, never a
-//!   panic. A panic is a bug: in the protocol if it comes from a handler, otherwise in this crate.
+//! - **Ids.** A node's id is its index in [`topology`](prelude::Protocol::topology). Operation ids
+//!   are allocated per client, and events are numbered in run order.
+//! - **Errors.** Invalid input yields a [`Diagnostic`](prelude::Diagnostic) with a code, a position
+//!   and a suggestion. Errors are reported together, and nothing is partially applied. A violated
+//!   guarantee yields a [`Verdict`](prelude::Verdict) with a witness, never a panic. A panic is a
+//!   bug: in the protocol if it comes from a handler, otherwise in this crate.
 //! - **Sources.** Each protocol and property cites the paper that defines it, in its header and in
-//!   [`PropertyInfo::source`](checkers::PropertyInfo::source).
+//!   [`PropertyInfo::source`](prelude::PropertyInfo::source).
 
 #![cfg_attr(
     target_family = "wasm",

@@ -50,6 +50,8 @@ mod proofs;
 mod python;
 mod raft_downtime;
 mod recipes;
+#[path = "../released/73b930af/front_page.rs"]
+mod released_example;
 mod released_files;
 mod released_runs;
 mod replay;
