@@ -101,7 +101,7 @@ fn replace(path: &Path, old: &str, new: &str) {
 #[test]
 #[ignore = "slow"]
 fn in_every_exercise_the_solution_passes_and_the_starter_and_wrong_answers_fail() {
-    let (code, stdout, stderr) = call(&folder("audit"), &["audit", "--seeds", "200"]);
+    let (code, stdout, stderr) = call(&folder("audit"), &["audit"]);
     assert_eq!(code, Some(0), "{stdout}{stderr}");
     assert_eq!(stdout.matches(": sound").count(), course().exercises.len(), "{stdout}");
 }
