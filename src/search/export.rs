@@ -183,8 +183,7 @@ struct Exporter<'a> {
 impl<'a> Exporter<'a> {
     fn new(registry: &'a Registry, plan: &Plan, model: &WorldModel) -> Self {
         // The scenario's own faults could make this run panic.
-        let mut calm = RunSetup { rules: Vec::new(), ..RunSetup::clone(&plan.setup) };
-        calm.chaos = None;
+        let calm = RunSetup { rules: Vec::new(), chaos: None, ..RunSetup::clone(&plan.setup) };
         let run = plan.runner_of(Arc::new(calm)).run(Seed(1), Recording::Full);
         let mut draft = freeze(plan, &run);
         draft.words = model.written();

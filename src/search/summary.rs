@@ -89,7 +89,7 @@ pub(crate) enum Detail<'a> {
     Verbose(Option<&'a ToldStory>),
 }
 
-/// Like [`render_text`], with the gaps and omissions that the scenario itself reveals.
+/// Renders a sweep's summary, with the gaps and omissions that the scenario itself reveals.
 pub(crate) fn render_text(
     header: &SweepHeader,
     result: &SweepResult,

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! No trace is recorded. Signals are aggregated during the run, and the rest is read from the
-//! simulation afterwards. [`crate::checkers::trackers`] defines when each interval starts and ends, as it does
-//! for checkers and charts.
+//! simulation afterwards. [`crate::checkers::trackers`] defines when each interval starts and ends,
+//! as it does for checkers and charts.
 //!
 //! An event that never takes effect has no lag; measure `Violations` of `publication.no_loss` for
 //! those. Changes that are not replicated by the end of the run count as missed, so a study should

@@ -3,7 +3,7 @@
 //! ```text
 //!   entry.text · witness.sentence · citation.says · result.note ──▶ shown, wrapped, compared
 //!   diagnostic.message · diagnostic.help                        ──▶ the same
-//!   run.details · run.finding(property) · its suggestions     ──▶ everything else
+//!   run.details · run.finding(property) · its suggestions       ──▶ everything else
 //! ```
 //!
 //! Limits: a file that names none of the types of a run's texts is checked only for calls directly on

@@ -122,8 +122,7 @@ fn postpone_final_check(setup: &mut RunSetup, original: &RunSetup) {
     setup.heal_at = Some(repair + delay);
     setup.until = repair + delay;
     setup.end = setup.end.checked_add(delay).unwrap_or(Time::MAX);
-    let final_check_at = &mut setup.final_check_at;
-    *final_check_at = final_check_at.map(|at| at + delay);
+    setup.final_check_at = setup.final_check_at.map(|at| at + delay);
 }
 
 /// Leaves room for later requests and longer faults. Liveness needs all of the original's quiet tail.

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Reports read this record and never the text, so that rewording a message breaks no chart. It is
-//! separate from `TraceEntry`, which so stays small. An event is hashed before its details are added,
+//! separate from `TraceEntry`, to keep that small. An event is hashed before its details are added,
 //! and an unrecorded run has none.
 
 use super::{TraceEntry, finding::Finding, host_notes::HostNote};
