@@ -27,27 +27,23 @@ pub(super) mod capture;
 mod clock_bounds;
 
 use super::{
-    api::client_history::ClientOperation,
     clients::retry_policy::ReplyHint,
     events::{
-        custom::CustomValue,
         invariants::InvariantInfo,
         operations::{Answer, HistoryEntry},
         signal::SignalKind,
     },
     faults::CrashMode,
-    observe::trace::TraceEntry,
-    sim::runner::Catalog,
     storage::images::KeptWrite,
 };
 use crate::base::{
     ids::{NodeId, OpId},
     time::Time,
 };
-use std::{collections::BTreeMap, collections::BTreeSet, ops::Range, sync::Arc};
+use std::collections::{BTreeMap, BTreeSet};
 
 mod stepper;
-pub(super) use stepper::NodeStepper;
+pub use stepper::NodeStepper;
 
 pub(super) mod erased_world;
 pub(super) mod invariant_world;
@@ -71,14 +67,12 @@ pub struct MessageId(pub u32);
 pub struct TransitionId(pub u32);
 
 /// The id of what invariants see of one node, in order of discovery.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ViewId(pub(crate) u32);
+pub(crate) struct ViewId(pub(crate) u32);
 
 /// The results of checking the invariants on one view of each node.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct InvariantCheck {
+pub(crate) struct InvariantCheck {
     /// The id and the digest of the invariants' memories after the check.
     pub(crate) memory: u32,
     pub(crate) memory_key: u128,
@@ -89,9 +83,8 @@ pub struct InvariantCheck {
 }
 
 /// The invariants that a check evaluates.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CheckScope {
+pub(crate) enum CheckScope {
     /// All that are selected.
     All,
     /// Those that read the clients' history.
@@ -163,6 +156,39 @@ pub struct NodeTransition {
     pub readings: Vec<u32>,
     /// The new lower bound on the current time, if the transition read or advanced that bound.
     pub earliest: Option<Time>,
+    /// The time that a clock reads, if that is later than the earliest possible one.
+    pub(crate) waits_until: Option<Time>,
+    /// The redirect or session token of each of its answers.
+    pub(crate) hints: Vec<Option<ReplyHint>>,
+    /// The views that the node passes through, after that of its first state.
+    pub(crate) views: Vec<ViewId>,
+    /// Whether it sets a timer, whose deadline depends on when it happens.
+    pub(crate) sets_timer: bool,
+    pub(crate) crash: CrashChoices,
+}
+
+impl NodeTransition {
+    /// Returns whether the rest of the system cannot tell the two apart.
+    fn is_equivalent(&self, other: &Self) -> bool {
+        (self.next, self.earliest) == (other.next, other.earliest)
+            && (&self.sent, &self.answers) == (&other.sent, &other.answers)
+            && (&self.signals, &self.hints) == (&other.signals, &other.hints)
+            && self.views == other.views
+    }
+}
+
+/// What the branches of a transition have chosen for its crash.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct CrashChoices {
+    pub(crate) mode: CrashMode,
+    /// Whether a branch has chosen that mode.
+    pub(crate) has_mode_branch: bool,
+    /// Whether the last branch selects where a kill cuts a write.
+    pub(crate) has_cut_branch: bool,
+    /// The writes that survive, if they are chosen one by one.
+    pub(crate) kept_writes: Vec<KeptWrite>,
+    /// The number of branches that have chosen the surviving sectors, writes and names.
+    pub(crate) file_branches: usize,
 }
 
 /// The unsynced file data that survived a crash.
@@ -176,31 +202,6 @@ pub struct SurvivingFiles {
     pub names: u32,
     /// The total number of unsynced directory changes.
     pub names_all: u32,
-}
-
-/// The writes that a crash keeps, if they are chosen one by one.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default)]
-pub struct ExploredImage {
-    pub(crate) kept: Vec<KeptWrite>,
-    /// The number of branches that have chosen the surviving sectors, writes and names.
-    pub(crate) branch_count: usize,
-}
-
-/// The parts of a transition that most models never set.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TransitionDetails {
-    /// The redirect or session token of each of its answers.
-    pub(crate) hints: Vec<Option<ReplyHint>>,
-    /// The kind of its crash, if it has one.
-    pub(crate) crash_mode: CrashMode,
-    /// Whether a branch has chosen that kind.
-    pub(crate) has_mode_branch: bool,
-    /// Whether its last branch selects where a kill cuts a write.
-    pub(crate) has_cut_branch: bool,
-    /// The time that a clock reads, if that is later than the earliest possible one.
-    pub(crate) waits_until: Option<Time>,
 }
 
 /// The current activity of a disk.
@@ -246,20 +247,6 @@ pub struct MessageInfo {
     pub text: String,
 }
 
-/// The reason that a protocol cannot be model-checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotExplorable {
-    /// A handler read its clock. Never returned, since clock reads are explored as branches;
-    /// retained for compatibility.
-    #[error(
-        "{protocol} reads clocks, and without time there are none: not explorable in this mode"
-    )]
-    ReadsClocks {
-        /// The protocol's name.
-        protocol: &'static str,
-    },
-}
-
 /// Identifies a handler by role and event.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HandlerKey {
@@ -289,154 +276,6 @@ pub struct Coverage {
     pub steps: BTreeSet<usize>,
     /// Whether any handler read a clock: that of its node, or the time of a request.
     pub reads_clocks: bool,
-}
-
-/// A type-erased driver that enumerates the transitions of a protocol's nodes.
-pub trait UntimedDriver {
-    /// Returns the names of the nodes and of the message, record and timer types.
-    fn catalog(&self) -> &Arc<Catalog>;
-
-    /// Returns a node's initial state: never booted, with an empty log.
-    fn blank(&mut self, node: NodeId) -> LocalStateId;
-
-    /// Sets the lower bound on the time of the next input. Zero means that no clock has been read.
-    fn begin_at(&mut self, _earliest: Time) {}
-
-    /// Returns the ids of all uninterrupted transitions for an input. For [`NodeInput::Crash`]
-    /// there is one per surviving log prefix.
-    ///
-    /// # Errors
-    /// If the handler uses a feature that cannot be explored.
-    fn outcomes(&mut self, at: LocalStateId, input: NodeInput)
-    -> Result<Range<u32>, NotExplorable>;
-
-    /// Returns the ids of all distinct transitions in which a crash interrupts the handler between
-    /// two effects.
-    ///
-    /// # Errors
-    /// If the handler uses a feature that cannot be explored.
-    fn cuts(&mut self, at: LocalStateId, input: NodeInput) -> Result<Range<u32>, NotExplorable>;
-
-    /// Registers the clients' custom requests, as returned by [`planned::custom_requests`].
-    fn learn(&mut self, _requests: &[(OpId, CustomValue)]) {}
-
-    /// Looks up a transition.
-    fn outcome(&self, outcome: TransitionId) -> &NodeTransition;
-
-    /// Looks up a local state.
-    fn situation(&self, at: LocalStateId) -> &LocalState;
-
-    /// Looks up a message.
-    fn message(&self, message: MessageId) -> &MessageInfo;
-
-    /// Formats a timer of a local state.
-    fn timer_text(&self, at: LocalStateId, index: u16) -> String;
-
-    /// Returns a transition's trace entries, as the timed driver would record them.
-    fn entries(
-        &mut self,
-        at: LocalStateId,
-        input: NodeInput,
-        transition: TransitionId,
-    ) -> Vec<TraceEntry>;
-
-    /// Chooses the invariants that transitions list their views for. It precedes all other calls.
-    #[doc(hidden)]
-    fn select_invariants(&mut self, _names: &[&str]) {}
-
-    /// Returns what invariants see of a local state.
-    #[doc(hidden)]
-    fn view(&self, _at: LocalStateId) -> ViewId {
-        ViewId::default()
-    }
-
-    /// Returns the views that a transition's node passes through, after that of its first state.
-    #[doc(hidden)]
-    fn views(&self, _transition: TransitionId) -> &[ViewId] {
-        &[]
-    }
-
-    /// Returns the first view that has the same node and the same records.
-    #[doc(hidden)]
-    fn records_view(&self, view: ViewId) -> ViewId {
-        view
-    }
-
-    /// Returns whether a transition sets a timer, whose deadline depends on when it happens.
-    #[doc(hidden)]
-    fn sets_timer(&self, _transition: TransitionId) -> bool {
-        true
-    }
-
-    /// Checks the selected invariants on one view of each node. Their first memories have the id 0.
-    #[doc(hidden)]
-    fn check_invariants(
-        &mut self,
-        _memory: u32,
-        _views: &[ViewId],
-        _history: &[ClientOperation],
-        _scope: CheckScope,
-    ) -> InvariantCheck {
-        InvariantCheck::default()
-    }
-
-    /// Merges crashed states that differ only in whether records without facts were reported. This
-    /// changes their keys, so it precedes the first state.
-    #[doc(hidden)]
-    fn ignore_silent_records(&mut self) {}
-
-    /// Returns the image that a transition's crash leaves of the node's files.
-    #[doc(hidden)]
-    fn image(&self, _transition: TransitionId) -> ExploredImage {
-        ExploredImage::default()
-    }
-
-    /// Returns the rest of a transition.
-    #[doc(hidden)]
-    fn details(&self, _transition: TransitionId) -> &TransitionDetails {
-        static NONE: TransitionDetails = TransitionDetails {
-            hints: Vec::new(),
-            crash_mode: CrashMode::Keep,
-            has_mode_branch: false,
-            has_cut_branch: false,
-            waits_until: None,
-        };
-        &NONE
-    }
-
-    /// Sets the kinds of crashes that each node tries, instead of only a power failure. It precedes
-    /// the first state.
-    #[doc(hidden)]
-    fn set_crash_modes(&mut self, _by_node: Vec<Vec<CrashMode>>) {}
-
-    /// Sets each client's session token for the next inputs. Equal tokens have equal ids.
-    #[doc(hidden)]
-    fn set_session_tokens(&mut self, _id: u32, _by_client: &[u64]) {}
-
-    /// Returns whether any state so far has a file.
-    #[doc(hidden)]
-    fn has_files(&self) -> bool {
-        false
-    }
-
-    /// Returns whether a crash has had too many images to try all.
-    #[doc(hidden)]
-    fn has_omitted_images(&self) -> bool {
-        false
-    }
-
-    /// Also tells states apart by their `Debug` text, which has the fields that `Serialize` skips.
-    /// This changes their keys, so it precedes the first state.
-    #[doc(hidden)]
-    fn compare_skipped_fields(&mut self) {}
-
-    /// Returns the coverage so far.
-    fn coverage(&self) -> &Coverage;
-
-    /// Estimates the memory used by states and transitions, in bytes.
-    fn bytes(&self) -> u64 {
-        0
-    }
 }
 
 /// Options for the untimed driver, the model checker's back end.

@@ -51,7 +51,7 @@ use crate::{
             breadth_first::Counterexample,
             world::{
                 WorldModel,
-                actions::{ActionDetails, PathAction, PathEvent},
+                actions::{PathAction, PathEvent},
                 panics::PanickingPath,
             },
         },
@@ -131,7 +131,7 @@ pub fn export(
 }
 
 fn lets_time_pass(model: &WorldModel, found: &Counterexample) -> bool {
-    model.action_details(&found.path).iter().any(|details| details.waits_until.is_some())
+    model.acts(&found.path).iter().any(|action| action.waits_until.is_some())
 }
 
 /// Converts a path to a panic to a scenario, and verifies that it panics.
@@ -139,12 +139,11 @@ pub(crate) fn export_panic(
     registry: &Registry,
     plan: &Plan,
     model: &WorldModel,
-    PanickingPath { found, node, last_action }: &PanickingPath,
+    PanickingPath { found, last_action }: &PanickingPath,
     catch: &PanicCatcher,
 ) -> Result<Draft, ExportError> {
     let mut exporter = Exporter { waits_for_clocks: true, ..Exporter::new(registry, plan, model) };
     exporter.add_path(model, found)?;
-    exporter.details = ActionDetails { node: Some(*node), ..ActionDetails::default() };
     // Scheduling a timer runs the draft up to its firing, which panics.
     let is_timer = matches!(last_action.what, PathEvent::Timer(..));
     _ = catch(&mut || _ = exporter.add_action(last_action));
@@ -176,8 +175,6 @@ struct Exporter<'a> {
     waits_for_clocks: bool,
     /// The timer of each line of the script's `timers`.
     held_timers: Vec<DelayKey>,
-    /// The details of the current action.
-    details: ActionDetails,
 }
 
 impl<'a> Exporter<'a> {
@@ -213,7 +210,6 @@ impl<'a> Exporter<'a> {
             scripts_timers: false,
             waits_for_clocks: false,
             held_timers: Vec::new(),
-            details: ActionDetails::default(),
         }
     }
 
@@ -236,9 +232,7 @@ impl<'a> Exporter<'a> {
     }
 
     fn add_path(&mut self, model: &WorldModel, found: &Counterexample) -> Result<(), ExportError> {
-        let actions = model.acts(&found.path).into_iter().zip(model.action_details(&found.path));
-        for (index, (action, details)) in actions.enumerate() {
-            self.details = details;
+        for (index, action) in model.acts(&found.path).into_iter().enumerate() {
             if !self.add_action(&action)? {
                 let what = found.story.get(index).cloned().unwrap_or_default();
                 return Err(ExportError::DoesNotHappen { step: index + 1, what });
@@ -253,10 +247,10 @@ impl<'a> Exporter<'a> {
         }
         // A timer of a fixed duration cannot wait.
         let can_wait = self.scripts_timers || !matches!(action.what, PathEvent::Timer(..));
-        if let Some(time) = self.details.waits_until.filter(|_| self.waits_for_clocks && can_wait) {
+        if let Some(time) = action.waits_until.filter(|_| self.waits_for_clocks && can_wait) {
             self.now = self.now.max(time.saturating_since(Time::ZERO));
         }
-        if let Some((op, to)) = self.details.retry {
+        if let PathEvent::Retry(op, to) = action.what {
             return self.retry(op, to);
         }
         let PathEvent::Timer(node, text) = &action.what else {
@@ -311,13 +305,14 @@ impl<'a> Exporter<'a> {
             }
             PathEvent::Invoke(entry) => self.invoke(entry),
             PathEvent::Request(op) => self.deliver_request(*op, action),
-            PathEvent::Answer(op, answer) => self.deliver_answer(*op, *answer),
+            PathEvent::Answer(op, answer) => self.deliver_answer(*op, *answer, action),
             PathEvent::GiveUp(op) => {
                 let Some(at) = self.invoked_at(*op) else { return Ok(false) };
                 self.draft.patience = self.now - at;
                 Ok(true)
             }
             PathEvent::Link => Ok(true),
+            PathEvent::Retry(..) => unreachable!("a retry waits for its client's timeout"),
         }
     }
 
@@ -484,7 +479,7 @@ impl<'a> Exporter<'a> {
         };
         self.crashed.push((node, self.draft.faults.len(), self.now));
         let id = format!("crash_{}", self.crashed.len());
-        let kept = KeptLine::of_image(&id, &self.details.kept_writes);
+        let kept = KeptLine::of_image(&id, &action.kept_writes);
         let mask = action.files.filter(|_| kept.is_empty()).map(|files| files.sectors);
         self.draft.faults.push(Fault {
             id,
@@ -493,7 +488,7 @@ impl<'a> Exporter<'a> {
                 node: TargetNode::Node(name),
                 down: DurationSpec::Forever,
                 cut,
-                disk: self.details.crash_mode,
+                disk: action.crash_mode,
                 keeps: Some(action.kept),
                 sectors: mask.map(sector_indices),
                 names: action.files.map(|files| files.names),

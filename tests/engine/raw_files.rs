@@ -19,8 +19,8 @@ use splitbrain::{
         events::operations::{Answer, OpOutcome},
         observe::trace::{Recording, TraceKind},
         untimed::{
-            DiskActivity, LocalStateId, NodeInput, NodeTransition, TimerOrder, TransitionId,
-            UntimedDriver, UntimedOptions, planned::first_operations,
+            DiskActivity, LocalStateId, NodeInput, NodeStepper, NodeTransition, TimerOrder,
+            TransitionId, UntimedOptions, planned::first_operations,
         },
     },
     scenario::{load::load, plan::Plan, registry::Registry, run::Run},
@@ -324,7 +324,7 @@ fn a_disk_corruption_counts_as_having_an_effect_only_if_the_node_encounters_it()
 
 /// Returns a driver that steps the node one input at a time, as the model checker does, and the ids
 /// of the client requests.
-fn untimed_driver(settings: &str, requests: &str) -> (Box<dyn UntimedDriver>, Vec<OpId>) {
+fn untimed_driver(settings: &str, requests: &str) -> (NodeStepper, Vec<OpId>) {
     let plan = plan(settings, requests, "", "");
     let planned = first_operations(&plan.setup, &plan.catalog, Seed(1), 99);
     let operations: Vec<_> = planned.iter().map(|planned| planned.entry).collect();
@@ -335,18 +335,18 @@ fn untimed_driver(settings: &str, requests: &str) -> (Box<dyn UntimedDriver>, Ve
 
 /// Returns every transition that the node can take from `state` on this input.
 fn all_outcomes(
-    nodes: &mut dyn UntimedDriver,
+    nodes: &mut NodeStepper,
     state: LocalStateId,
     input: NodeInput,
 ) -> Vec<NodeTransition> {
-    let ids = nodes.outcomes(state, input).expect("the node can be explored");
+    let ids = nodes.outcomes(state, input);
     ids.map(|id| nodes.outcome(TransitionId(id)).clone()).collect()
 }
 
 /// Gives the node one input, then completes its pending disk operations. Returns the final state
 /// and the node's replies, and panics if a step is nondeterministic.
 fn run_until_idle(
-    nodes: &mut dyn UntimedDriver,
+    nodes: &mut NodeStepper,
     state: LocalStateId,
     input: NodeInput,
 ) -> (LocalStateId, Vec<Answer>) {
@@ -371,7 +371,7 @@ fn the_explorer_reaches_exactly_the_possible_post_crash_disk_states() {
         let requests =
             write_request(0, 0, 7) + &(0..4).map(|key| read_request(1, key)).collect::<String>();
         let (mut nodes, ops) = untimed_driver(&format!("width: {k}"), &requests);
-        let nodes = nodes.as_mut();
+        let nodes = &mut nodes;
         let blank = nodes.blank(NodeId(0));
         let (up, _) = run_until_idle(nodes, blank, NodeInput::Boot);
         let [syncing] = &all_outcomes(nodes, up, NodeInput::Request(ops[0]))[..] else {
@@ -404,7 +404,7 @@ fn an_explored_crash_preserves_a_prefix_of_the_directory_operations() {
     let appends = r#"(at: "0ms", ask: Append(key: 1, value: 0)), (at: "0ms", ask: Append(key: 2, value: 0)),"#;
     let requests = appends.to_owned() + &write_request(0, 0, 7);
     let (mut nodes, ops) = untimed_driver("width: 2", &requests);
-    let nodes = nodes.as_mut();
+    let nodes = &mut nodes;
     let blank = nodes.blank(NodeId(0));
     let (mut at, _) = run_until_idle(nodes, blank, NodeInput::Boot);
     for op in &ops[..2] {

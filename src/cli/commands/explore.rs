@@ -34,7 +34,7 @@ use crate::{
             unoptimized,
         },
     },
-    engine::untimed::{NotExplorable, TimerOrder},
+    engine::untimed::TimerOrder,
     linux::support::waiting::is_interrupted,
     report::diagnosis::regression,
     scenario::{
@@ -492,8 +492,7 @@ fn refusal_message(refused: ExploreError) -> String {
         ExploreError::UnboundedFirings => {
             format!("{refused} with --firings, or use --network set")
         }
-        ExploreError::NotExplorable(NotExplorable::ReadsClocks { .. })
-        | ExploreError::TooManyAnswers => refused.to_string(),
+        ExploreError::TooManyAnswers => refused.to_string(),
     }
 }
 

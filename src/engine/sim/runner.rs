@@ -50,7 +50,7 @@ use crate::{
         },
         prelude::*,
         replay::handlers::ReplaySource,
-        untimed::{NodeStepper, UntimedDriver, UntimedOptions},
+        untimed::{NodeStepper, UntimedOptions},
     },
 };
 use std::{fmt::Debug, marker::PhantomData, ops::RangeInclusive, sync::Arc};
@@ -161,7 +161,7 @@ pub trait ConfiguredProtocol: Send + Sync {
     /// Creates a simulation, which must be reset before it runs.
     fn simulation(&self, setup: Arc<RunSetup>) -> Box<dyn Simulation>;
     /// Creates the untimed driver for the model checker.
-    fn untimed(&self, setup: &RunSetup, options: UntimedOptions) -> Box<dyn UntimedDriver>;
+    fn untimed(&self, setup: &RunSetup, options: UntimedOptions) -> NodeStepper;
 }
 
 /// A type-erased simulation that can be run with any seed.
@@ -444,9 +444,9 @@ impl<P: Protocol> ConfiguredProtocol for TypedProtocol<P> {
         }
         Box::new(self.world(setup))
     }
-    fn untimed(&self, setup: &RunSetup, options: UntimedOptions) -> Box<dyn UntimedDriver> {
+    fn untimed(&self, setup: &RunSetup, options: UntimedOptions) -> NodeStepper {
         not_in_playground();
-        Box::new(NodeStepper::new::<P>(self.config.clone(), setup, self.catalog.clone(), options))
+        NodeStepper::new::<P>(self.config.clone(), setup, self.catalog.clone(), options)
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
     engine::{
         faults::{pending::PendingCrash, script::ScriptFallback},
         prelude::*,
-        untimed::{ExploredImage, SurvivingFiles},
+        untimed::SurvivingFiles,
     },
 };
 
@@ -137,7 +137,8 @@ impl Core {
             false => Survivors::Writes(kept.clone()),
         };
         capture.surviving_files = Some(files);
-        capture.image = ExploredImage { kept, branch_count: capture.branches - first_branch };
+        capture.crash.kept_writes = kept;
+        capture.crash.file_branches = capture.branches - first_branch;
         (survivors, files.names)
     }
 

@@ -14,7 +14,7 @@
 //! Limits: a timed capture retains every sent message, because the explorer's message set only
 //! grows.
 
-use super::{ExploredImage, SurvivingFiles, TransitionDetails, clock_bounds::TimeBound};
+use super::{CrashChoices, SurvivingFiles, clock_bounds::TimeBound};
 use crate::{
     base::{
         digest::{StableHasher, digest},
@@ -43,6 +43,8 @@ pub(crate) struct UntimedCapture {
     /// Unhandled messages from the node to itself.
     pub(crate) local: Vec<Envelope>,
     pub(crate) answers: Vec<(OpId, Answer)>,
+    /// The redirect or session token of each answer.
+    pub(crate) hints: Vec<Option<ReplyHint>>,
     /// Pending disk jobs, oldest first.
     pub(crate) jobs: VecDeque<AsyncJob>,
     /// Active timers, in the order they were set.
@@ -54,12 +56,13 @@ pub(crate) struct UntimedCapture {
     /// The indices of the nondeterministic choices that determine a clock reading.
     pub(crate) clock_branches: Vec<u32>,
     pub(crate) time_bound: TimeBound,
+    /// The time that a clock has read, if that is later than the earliest possible one.
+    pub(crate) waits_until: Option<Time>,
     /// The unsynced file data that survived a crash.
     pub(crate) surviving_files: Option<SurvivingFiles>,
-    pub(crate) image: ExploredImage,
+    pub(crate) crash: CrashChoices,
     /// The kinds of crashes to try. If there are none, a crash is a power failure.
     pub(crate) crash_modes: Vec<CrashMode>,
-    pub(crate) details: TransitionDetails,
     /// Whether a crash had too many images to try all.
     pub(crate) has_omitted_images: bool,
 }
@@ -223,7 +226,7 @@ impl Core {
         }
         self.untimed_capture().is_some_and(|untimed| {
             untimed.answers.push((op, answer));
-            untimed.details.hints.push(hint);
+            untimed.hints.push(hint);
             true
         })
     }
@@ -258,7 +261,7 @@ impl Core {
     /// Returns the model checker's choice of where a kill cuts a write, or `None` in a timed run.
     pub(crate) fn choose_cut(&mut self, bound: u64) -> Option<u64> {
         let untimed = self.untimed_capture()?;
-        untimed.details.has_cut_branch = true;
+        untimed.crash.has_cut_branch = true;
         Some(untimed.choose(bound))
     }
 
@@ -267,9 +270,9 @@ impl Core {
     pub(crate) fn choose_crash_mode(&mut self) -> Option<CrashMode> {
         let untimed = self.untimed_capture().filter(|it| !it.crash_modes.is_empty())?;
         let index = untimed.choose(untimed.crash_modes.len() as u64);
-        untimed.details.crash_mode = untimed.crash_modes[index as usize];
-        untimed.details.has_mode_branch = untimed.crash_modes.len() > 1;
-        Some(untimed.details.crash_mode)
+        untimed.crash.mode = untimed.crash_modes[index as usize];
+        untimed.crash.has_mode_branch = untimed.crash_modes.len() > 1;
+        Some(untimed.crash.mode)
     }
 
     /// Returns the model checker's choice of how many unsynced log records survive a crash.

@@ -114,7 +114,7 @@ impl Core {
         });
         let at = candidates[index as usize];
         if let Some(untimed) = self.untimed_capture().filter(|_| index > 0) {
-            untimed.details.waits_until = Some(at);
+            untimed.waits_until = Some(at);
         }
         let bound = self.time_bound();
         *bound = TimeBound { at, was_used: true, ..*bound };

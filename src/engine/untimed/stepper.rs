@@ -10,10 +10,9 @@
 //! 0, 1, … until the handler finishes first.
 
 use super::{
-    CheckScope, Coverage, DiskActivity, ExploredImage, HandlerCrashPoint, HandlerKey,
-    InvariantCheck, LocalState, LocalStateId, MessageId, MessageInfo, NodeInput, NodeTransition,
-    NotExplorable, TimerOrder, TransitionDetails, TransitionId, UntimedDriver, UntimedOptions,
-    ViewId,
+    CheckScope, Coverage, DiskActivity, HandlerCrashPoint, HandlerKey, InvariantCheck, LocalState,
+    LocalStateId, MessageId, MessageInfo, NodeInput, NodeTransition, TimerOrder, TransitionId,
+    UntimedOptions, ViewId,
     capture::{ActiveTimer, EffectCapture, UntimedCapture, hash_u128},
     clock_bounds::TimeBound,
     erased_world::{ErasedWorld, TypedWorld},
@@ -46,7 +45,7 @@ use std::{
 };
 
 /// The model checker's back end, which runs handlers and caches node states and transitions.
-pub(crate) struct NodeStepper {
+pub struct NodeStepper {
     world: Box<dyn ErasedWorld>,
     options: UntimedOptions,
     states: Vec<StateEntry>,
@@ -55,15 +54,9 @@ pub(crate) struct NodeStepper {
     messages: Vec<MessageInfo>,
     message_ids: BTreeMap<u128, MessageId>,
     transitions: Vec<NodeTransition>,
-    /// For each transition, the views that invariants see, and whether it sets a timer.
-    views: Vec<Vec<ViewId>>,
-    sets_timer: Vec<bool>,
-    details: Vec<TransitionDetails>,
     /// For each node, the kinds of crashes to try.
     crash_modes: Vec<Vec<CrashMode>>,
     has_files: bool,
-    /// The images of the transitions that have one, in the order of their ids.
-    images: Table<TransitionId, ExploredImage>,
     has_omitted_images: bool,
     /// For each view, the first with the same records.
     records_views: Vec<ViewId>,
@@ -103,20 +96,6 @@ struct StateEntry {
 struct HandlerRun {
     crashed: bool,
     transition: NodeTransition,
-    views: Vec<ViewId>,
-    sets_timer: bool,
-    image: ExploredImage,
-    details: TransitionDetails,
-}
-
-impl HandlerRun {
-    /// Returns whether the rest of the system cannot tell the two runs apart.
-    fn is_equivalent(&self, other: &Self) -> bool {
-        let [one, two] = [&self.transition, &other.transition];
-        (one.next, &one.sent, &one.answers, &one.signals, one.earliest, &self.views)
-            == (two.next, &two.sent, &two.answers, &two.signals, two.earliest, &other.views)
-            && self.details.hints == other.details.hints
-    }
 }
 
 impl NodeStepper {
@@ -158,12 +137,8 @@ impl NodeStepper {
             messages: Vec::new(),
             message_ids: BTreeMap::new(),
             transitions: Vec::new(),
-            views: Vec::new(),
-            sets_timer: Vec::new(),
-            details: Vec::new(),
             crash_modes: Vec::new(),
             has_files: false,
-            images: Table::new(),
             has_omitted_images: false,
             records_views: Vec::new(),
             ignores_silent_records: false,
@@ -281,8 +256,9 @@ impl NodeStepper {
         let kept = counts.records_kept as u32;
         let lost = counts.records_lost as u32;
         let files = self.untimed_capture().surviving_files.take();
-        let image = std::mem::take(&mut self.untimed_capture().image);
-        let details = std::mem::take(&mut self.untimed_capture().details);
+        let crash = std::mem::take(&mut self.untimed_capture().crash);
+        let hints = std::mem::take(&mut self.untimed_capture().hints);
+        let waits_until = self.untimed_capture().waits_until;
         self.has_omitted_images |= self.untimed_capture().has_omitted_images;
         self.coverage.reads_clocks |= super::clock_bounds::take_client_clock_reading();
         let readings = std::mem::take(&mut self.untimed_capture().clock_branches);
@@ -298,10 +274,6 @@ impl NodeStepper {
         }
         Some(HandlerRun {
             crashed,
-            views,
-            sets_timer: has_deadline,
-            image,
-            details,
             transition: NodeTransition {
                 next,
                 sent,
@@ -314,6 +286,11 @@ impl NodeStepper {
                 branches,
                 readings,
                 earliest,
+                waits_until,
+                hints,
+                views,
+                sets_timer: has_deadline,
+                crash,
             },
         })
     }
@@ -337,7 +314,7 @@ impl NodeStepper {
         at: LocalStateId,
         input: NodeInput,
         crash_point: HandlerCrashPoint,
-    ) -> Result<Vec<HandlerRun>, NotExplorable> {
+    ) -> Vec<HandlerRun> {
         let mut all = Vec::new();
         let mut script = Vec::new();
         loop {
@@ -346,7 +323,7 @@ impl NodeStepper {
                 all.push(run);
             }
             if !self.untimed_capture().next_combination() {
-                return Ok(all);
+                return all;
             }
             script = std::mem::take(&mut self.untimed_capture().script);
         }
@@ -481,15 +458,7 @@ impl NodeStepper {
 
     fn store_transitions(&mut self, runs: Vec<HandlerRun>) -> Range<u32> {
         let start = self.transitions.len() as u32;
-        for HandlerRun { transition, views, sets_timer, image, details, .. } in runs {
-            if transition.files.is_some() {
-                self.images.insert(TransitionId(self.transitions.len() as u32), image);
-            }
-            self.transitions.push(transition);
-            self.views.push(views);
-            self.sets_timer.push(sets_timer);
-            self.details.push(details);
-        }
+        self.transitions.extend(runs.into_iter().map(|run| run.transition));
         if let Some(invariants) = self.world.invariants() {
             let known = self.records_views.len();
             self.records_views.extend(&invariants.records_views()[known..]);
@@ -593,12 +562,14 @@ fn explored_crash_rule() -> FaultRule {
     FaultRule { id: "explored".to_owned(), when: FaultCondition::At(Time::MAX), what: action }
 }
 
-impl UntimedDriver for NodeStepper {
-    fn catalog(&self) -> &Arc<Catalog> {
+impl NodeStepper {
+    /// Returns the names of the nodes and of the message, record and timer types.
+    pub(crate) fn catalog(&self) -> &Arc<Catalog> {
         &self.world.core().catalog
     }
 
-    fn blank(&mut self, node: NodeId) -> LocalStateId {
+    /// Returns a node's initial state: never booted, with an empty log.
+    pub fn blank(&mut self, node: NodeId) -> LocalStateId {
         let core = self.world.core_mut();
         core.reset(Seed(0), Recording::HashOnly);
         self.options.operations.iter().for_each(|entry| core.clients.add_operation(*entry));
@@ -610,49 +581,51 @@ impl UntimedDriver for NodeStepper {
         self.intern_state(node)
     }
 
-    fn begin_at(&mut self, earliest: Time) {
+    /// Sets the lower bound on the time of the next input. Zero means that no clock has been read.
+    pub(crate) fn begin_at(&mut self, earliest: Time) {
         self.time_bound = earliest;
     }
 
-    fn learn(&mut self, requests: &[(OpId, CustomValue)]) {
+    /// Registers the clients' custom requests, as returned by `planned::custom_requests`.
+    pub fn learn(&mut self, requests: &[(OpId, CustomValue)]) {
         self.custom_requests = requests.to_vec();
     }
 
-    fn outcomes(
-        &mut self,
-        at: LocalStateId,
-        input: NodeInput,
-    ) -> Result<Range<u32>, NotExplorable> {
+    /// Returns the ids of all uninterrupted transitions for an input. For [`NodeInput::Crash`]
+    /// there is one per surviving log prefix.
+    pub fn outcomes(&mut self, at: LocalStateId, input: NodeInput) -> Range<u32> {
         if let Some(known) = self.memoized(&self.states[at.0 as usize].uninterrupted, input) {
-            return Ok(known);
+            return known;
         }
         if self.is_due_after_end(at, input) {
-            return Ok(0..0);
+            return 0..0;
         }
-        let transitions = self.run_all(at, input, HandlerCrashPoint::Nowhere)?;
+        let transitions = self.run_all(at, input, HandlerCrashPoint::Nowhere);
         let when = self.bound_dependency(transitions.iter().map(|run| &run.transition));
         let range = self.store_transitions(transitions);
         self.states[at.0 as usize]
             .uninterrupted
             .insert((input, self.tokens_id, when), range.clone());
-        Ok(range)
+        range
     }
 
-    fn cuts(&mut self, at: LocalStateId, input: NodeInput) -> Result<Range<u32>, NotExplorable> {
+    /// Returns the ids of all distinct transitions in which a crash interrupts the handler between
+    /// two effects.
+    pub fn cuts(&mut self, at: LocalStateId, input: NodeInput) -> Range<u32> {
         if let Some(known) = self.memoized(&self.states[at.0 as usize].interrupted, input) {
-            return Ok(known);
+            return known;
         }
         if self.is_due_after_end(at, input) {
-            return Ok(0..0);
+            return 0..0;
         }
         let mut found: Vec<HandlerRun> = Vec::new();
         for effects in 0.. {
-            let crashed_runs = self.run_all(at, input, HandlerCrashPoint::After(effects))?;
+            let crashed_runs = self.run_all(at, input, HandlerCrashPoint::After(effects));
             if crashed_runs.is_empty() {
                 break;
             }
             for run in crashed_runs {
-                if !found.iter().any(|known| known.is_equivalent(&run)) {
+                if !found.iter().any(|known| known.transition.is_equivalent(&run.transition)) {
                     found.push(run);
                 }
             }
@@ -660,27 +633,32 @@ impl UntimedDriver for NodeStepper {
         let when = self.bound_dependency(found.iter().map(|run| &run.transition));
         let range = self.store_transitions(found);
         self.states[at.0 as usize].interrupted.insert((input, self.tokens_id, when), range.clone());
-        Ok(range)
+        range
     }
 
-    fn outcome(&self, outcome: TransitionId) -> &NodeTransition {
+    /// Looks up a transition.
+    pub fn outcome(&self, outcome: TransitionId) -> &NodeTransition {
         &self.transitions[outcome.0 as usize]
     }
 
-    fn situation(&self, at: LocalStateId) -> &LocalState {
+    /// Looks up a local state.
+    pub fn situation(&self, at: LocalStateId) -> &LocalState {
         &self.states[at.0 as usize].summary
     }
 
-    fn message(&self, message: MessageId) -> &MessageInfo {
+    /// Looks up a message.
+    pub(crate) fn message(&self, message: MessageId) -> &MessageInfo {
         &self.messages[message.0 as usize]
     }
 
-    fn timer_text(&self, at: LocalStateId, index: u16) -> String {
+    /// Formats a timer of a local state.
+    pub(crate) fn timer_text(&self, at: LocalStateId, index: u16) -> String {
         let active = &self.states[at.0 as usize].timers[usize::from(index)];
         self.world.core().format_payload(Payload::Timer(active.timer))
     }
 
-    fn entries(
+    /// Returns a transition's trace entries, as the timed driver would record them.
+    pub(crate) fn entries(
         &mut self,
         at: LocalStateId,
         input: NodeInput,
@@ -712,27 +690,23 @@ impl UntimedDriver for NodeStepper {
         entries
     }
 
-    fn select_invariants(&mut self, names: &[&str]) {
+    /// Chooses the invariants that transitions list their views for. It precedes all other calls.
+    pub(crate) fn select_invariants(&mut self, names: &[&str]) {
         self.world.invariants().expect("the protocol has invariants").select(names);
     }
 
-    fn view(&self, at: LocalStateId) -> ViewId {
+    /// Returns what invariants see of a local state.
+    pub(crate) fn view(&self, at: LocalStateId) -> ViewId {
         self.states[at.0 as usize].view
     }
 
-    fn views(&self, transition: TransitionId) -> &[ViewId] {
-        &self.views[transition.0 as usize]
-    }
-
-    fn records_view(&self, view: ViewId) -> ViewId {
+    /// Returns the first view that has the same node and the same records.
+    pub(crate) fn records_view(&self, view: ViewId) -> ViewId {
         self.records_views.get(view.0 as usize).copied().unwrap_or(view)
     }
 
-    fn sets_timer(&self, transition: TransitionId) -> bool {
-        self.sets_timer[transition.0 as usize]
-    }
-
-    fn check_invariants(
+    /// Checks the selected invariants on one view of each node. Their first memories have the id 0.
+    pub(crate) fn check_invariants(
         &mut self,
         memory: u32,
         views: &[ViewId],
@@ -746,49 +720,52 @@ impl UntimedDriver for NodeStepper {
             .check(memory, views, history, scope)
     }
 
-    fn ignore_silent_records(&mut self) {
+    /// Merges crashed states that differ only in whether records without facts were reported. This
+    /// changes their keys, so it precedes the first state.
+    pub(crate) fn ignore_silent_records(&mut self) {
         assert!(self.states.is_empty(), "all keys are computed in one way");
         self.ignores_silent_records = true;
     }
 
-    fn image(&self, transition: TransitionId) -> ExploredImage {
-        self.images.get(&transition).cloned().unwrap_or_default()
-    }
-
-    fn details(&self, transition: TransitionId) -> &TransitionDetails {
-        &self.details[transition.0 as usize]
-    }
-
-    fn set_crash_modes(&mut self, by_node: Vec<Vec<CrashMode>>) {
+    /// Sets the kinds of crashes that each node tries, instead of only a power failure. It precedes
+    /// the first state.
+    pub(crate) fn set_crash_modes(&mut self, by_node: Vec<Vec<CrashMode>>) {
         assert!(self.states.is_empty(), "all transitions are computed in one way");
         self.crash_modes = by_node;
     }
 
-    fn set_session_tokens(&mut self, id: u32, by_client: &[u64]) {
+    /// Sets each client's session token for the next inputs. Equal tokens have equal ids.
+    pub(crate) fn set_session_tokens(&mut self, id: u32, by_client: &[u64]) {
         if id != self.tokens_id {
             self.tokens_id = id;
             self.tokens = by_client.to_vec();
         }
     }
 
-    fn has_files(&self) -> bool {
+    /// Returns whether any state so far has a file.
+    pub(crate) fn has_files(&self) -> bool {
         self.has_files
     }
 
-    fn has_omitted_images(&self) -> bool {
+    /// Returns whether a crash has had too many images to try all.
+    pub(crate) fn has_omitted_images(&self) -> bool {
         self.has_omitted_images
     }
 
-    fn compare_skipped_fields(&mut self) {
+    /// Also tells states apart by their `Debug` text, which has the fields that `Serialize` skips.
+    /// This changes their keys, so it precedes the first state.
+    pub(crate) fn compare_skipped_fields(&mut self) {
         assert!(self.states.is_empty(), "all keys are computed in one way");
         self.world.compare_skipped_fields();
     }
 
-    fn coverage(&self) -> &Coverage {
+    /// Returns the coverage so far.
+    pub(crate) fn coverage(&self) -> &Coverage {
         &self.coverage
     }
 
-    fn bytes(&self) -> u64 {
+    /// Estimates the memory used by states and transitions, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
         (self.state_bytes + 2 * size_of_val(&self.transitions[..])) as u64
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     engine::{
         api::client_history::{ClientOperation, ClientStep},
         events::invariants::{InvariantInfo, InvariantKind},
-        untimed::{CheckScope, InvariantCheck, LocalStateId, TransitionId, UntimedDriver, ViewId},
+        untimed::{CheckScope, InvariantCheck, LocalStateId, NodeStepper, TransitionId, ViewId},
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,7 +73,7 @@ pub(super) struct Invariants {
 
 impl Invariants {
     /// Selects these invariants in the driver. Returns `None` if there are none.
-    pub(super) fn select(untimed: &mut dyn UntimedDriver, names: &[&'static str]) -> Option<Self> {
+    pub(super) fn select(untimed: &mut NodeStepper, names: &[&'static str]) -> Option<Self> {
         let mut selected = untimed.catalog().invariants.clone();
         selected.retain(|invariant| names.contains(&invariant.name));
         if selected.is_empty() {
@@ -100,7 +100,7 @@ impl Invariants {
     /// Checks an initial state, in which every node has booted.
     pub(super) fn start(
         &mut self,
-        untimed: &mut dyn UntimedDriver,
+        untimed: &mut NodeStepper,
         nodes: &[LocalStateId],
     ) -> InvariantsId {
         self.load_views(untimed, nodes);
@@ -110,7 +110,7 @@ impl Invariants {
     /// Returns whether a change of a node's state alone can matter to an invariant here.
     pub(super) fn sees_states(
         &mut self,
-        untimed: &mut dyn UntimedDriver,
+        untimed: &mut NodeStepper,
         current: InvariantsId,
         nodes: &[LocalStateId],
     ) -> bool {
@@ -127,20 +127,21 @@ impl Invariants {
     /// before it.
     pub(super) fn advance(
         &mut self,
-        untimed: &mut dyn UntimedDriver,
+        untimed: &mut NodeStepper,
         mut current: InvariantsId,
         nodes: &[LocalStateId],
         node: NodeId,
         transition: TransitionId,
     ) -> InvariantsId {
-        for index in 0..untimed.views(transition).len() {
+        for index in 0..untimed.outcome(transition).views.len() {
             if !self.violations(current).is_empty() || self.is_discarded(current) {
                 break;
             }
             if index == 0 {
                 self.load_views(untimed, nodes);
             }
-            self.scratch[FIRST_VIEW + usize::from(node.0)] = untimed.views(transition)[index].0;
+            self.scratch[FIRST_VIEW + usize::from(node.0)] =
+                untimed.outcome(transition).views[index].0;
             let Entry { memory, history, .. } = self.entries[current.0 as usize];
             current = self.check(untimed, memory, history);
             if !self.is_discarded(current) {
@@ -153,7 +154,7 @@ impl Invariants {
     /// Checks the history after a client's step, if an invariant reads it.
     pub(super) fn advance_history(
         &mut self,
-        untimed: &mut dyn UntimedDriver,
+        untimed: &mut NodeStepper,
         current: InvariantsId,
         nodes: &[LocalStateId],
         step: ClientStep,
@@ -175,19 +176,14 @@ impl Invariants {
         self.check(untimed, memory, history)
     }
 
-    fn load_views(&mut self, untimed: &dyn UntimedDriver, nodes: &[LocalStateId]) {
+    fn load_views(&mut self, untimed: &NodeStepper, nodes: &[LocalStateId]) {
         self.scratch.clear();
         self.scratch.resize(FIRST_VIEW, 0);
         self.scratch.extend(nodes.iter().map(|at| untimed.view(*at).0));
     }
 
     /// Checks the views in `scratch`.
-    fn check(
-        &mut self,
-        untimed: &mut dyn UntimedDriver,
-        memory: u32,
-        history: u32,
-    ) -> InvariantsId {
+    fn check(&mut self, untimed: &mut NodeStepper, memory: u32, history: u32) -> InvariantsId {
         self.scratch[..FIRST_VIEW].copy_from_slice(&[memory, history]);
         let checked = self.checked.get(&self.scratch).copied().unwrap_or_else(|| {
             let ids = &self.scratch[FIRST_VIEW..];

@@ -44,8 +44,8 @@ use crate::{
         },
         sim::runner::Catalog,
         untimed::{
-            Coverage, LocalStateId, MessageId, NodeInput, NotExplorable, TimerOrder, TransitionId,
-            UntimedDriver, UntimedOptions,
+            Coverage, LocalStateId, MessageId, NodeInput, NodeStepper, TimerOrder, TransitionId,
+            UntimedOptions,
             planned::{PlannedOperation, custom_requests, first_operations},
         },
     },
@@ -156,9 +156,6 @@ impl Default for WorldOptions {
 /// The reason why a scenario cannot be explored with the given options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExploreError {
-    /// The protocol uses a feature that requires simulated time.
-    #[error(transparent)]
-    NotExplorable(#[from] NotExplorable),
     /// The options set no limit on timer firings, which `Network::Multiset` requires because each
     /// firing may add a message.
     #[error(
@@ -327,7 +324,7 @@ pub struct WorldModel {
 }
 
 struct ModelCache {
-    untimed: Box<dyn UntimedDriver>,
+    untimed: NodeStepper,
     monitors: Monitors,
     invariants: Option<Invariants>,
     compounds: Compounds,
@@ -391,7 +388,7 @@ impl WorldModel {
             Checks::Off => Vec::new(),
         };
         let mut explorable = untimed_invariants(plan, options.checks);
-        let invariants = Invariants::select(untimed.as_mut(), &explorable);
+        let invariants = Invariants::select(&mut untimed, &explorable);
         explorable.extend(checkers.iter().flat_map(|one| one.explorable()));
         let properties = plan.checks.iter().flat_map(|check| check.properties);
         let (checked, unchecked) =
@@ -646,7 +643,7 @@ impl Model for WorldModel {
         for state in &mut states {
             let cache = &mut *self.cache.borrow_mut();
             if let Some(invariants) = &mut cache.invariants {
-                state.invariants = Some(invariants.start(cache.untimed.as_mut(), &state.nodes));
+                state.invariants = Some(invariants.start(&mut cache.untimed, &state.nodes));
                 state.update_key(cache);
             }
         }

@@ -35,7 +35,7 @@ impl Exporter<'_> {
         op: OpId,
         action: &PathAction,
     ) -> Result<bool, ExportError> {
-        let Some(node) = self.details.node else { return Ok(false) };
+        let Some(node) = action.node else { return Ok(false) };
         self.crash_in_handler(node, action);
         let (_, run) = self.run_draft(Duration::ZERO)?;
         let sent = self.requests_of(op).filter(|request| request.to == node);
@@ -58,7 +58,12 @@ impl Exporter<'_> {
     }
 
     /// Delivers a response that is still in flight, from any node unless the path names one.
-    pub(super) fn deliver_answer(&mut self, op: OpId, answer: Answer) -> Result<bool, ExportError> {
+    pub(super) fn deliver_answer(
+        &mut self,
+        op: OpId,
+        answer: Answer,
+        action: &PathAction,
+    ) -> Result<bool, ExportError> {
         let Some(latest) = self.requests_of(op).last() else { return Ok(false) };
         let (_, run) = self.run_draft(Duration::ZERO)?;
         let is_answer = |event: EventId| {
@@ -67,12 +72,12 @@ impl Exporter<'_> {
         };
         let sender = run.decisions.iter().find_map(|decision| {
             let RandomDecision::Message(event, key, _) = decision else { return None };
-            let is_sender = self.details.node.is_none_or(|node| key.from == node.into());
+            let is_sender = action.node.is_none_or(|node| key.from == node.into());
             (is_answer(*event) && is_sender && !self.is_scripted(*key)).then_some(key.from)
         });
         let Some(sender) = sender else { return Ok(false) };
 
-        if let Some(to) = self.details.redirect {
+        if let Some(to) = action.redirect {
             self.requests.push(SentRequest { to, at: self.now, ..latest });
         }
         let endpoints = (sender, run.catalog.client_end(latest.client));

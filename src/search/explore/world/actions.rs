@@ -35,6 +35,33 @@ pub struct PathAction {
     pub files: Option<SurvivingFiles>,
     /// The protocol's nondeterministic choices, in order.
     pub choices: Vec<u64>,
+    /// The node that takes the step, or sent the response if the model knows that.
+    pub(crate) node: Option<NodeId>,
+    /// The writes that its crash keeps.
+    pub(crate) kept_writes: Vec<KeptWrite>,
+    pub(crate) crash_mode: CrashMode,
+    /// The time before which the step must not happen, because its handler reads a clock.
+    pub(crate) waits_until: Option<Time>,
+    /// The node to which its response redirects the client.
+    pub(crate) redirect: Option<NodeId>,
+}
+
+impl PathAction {
+    /// Creates an action without a crash or choices.
+    pub(super) fn new(what: PathEvent, node: Option<NodeId>) -> Self {
+        Self {
+            what,
+            cut: None,
+            kept: 0,
+            files: None,
+            choices: Vec::new(),
+            node,
+            kept_writes: Vec::new(),
+            crash_mode: CrashMode::default(),
+            waits_until: None,
+            redirect: None,
+        }
+    }
 }
 
 /// The event of a [`PathAction`].
@@ -67,24 +94,10 @@ pub enum PathEvent {
     Answer(OpId, Answer),
     /// A client times out.
     GiveUp(OpId),
-    /// A message is lost or duplicated, or a client retries. The deliveries on the path imply which.
+    /// A client sends its operation again after a timeout, to this node.
+    Retry(OpId, NodeId),
+    /// A message is lost or duplicated. The deliveries on the path imply which.
     Link,
-}
-
-/// The parts of a [`PathAction`] that most models never set.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ActionDetails {
-    /// The node that takes the step, or sent the response if the model knows that.
-    pub(crate) node: Option<NodeId>,
-    /// The writes that its crash keeps.
-    pub(crate) kept_writes: Vec<KeptWrite>,
-    pub(crate) crash_mode: CrashMode,
-    /// The time before which the step must not happen, because its handler reads a clock.
-    pub(crate) waits_until: Option<Time>,
-    /// The operation that its client sends again after a timeout, and the new receiver.
-    pub(crate) retry: Option<(OpId, NodeId)>,
-    /// The node to which its response redirects the client.
-    pub(crate) redirect: Option<NodeId>,
 }
 
 impl WorldModel {
@@ -94,32 +107,6 @@ impl WorldModel {
     /// If the path is invalid for this model.
     pub fn acts(&self, path: &Path) -> Vec<PathAction> {
         self.steps(path).iter().map(|(state, step)| self.action(state, *step)).collect()
-    }
-
-    /// Returns the details of each of those actions.
-    pub(crate) fn action_details(&self, path: &Path) -> Vec<ActionDetails> {
-        let steps = self.steps(path);
-        let cache = self.cache.borrow();
-        let details_of = |(state, step): (WorldState, WorldTransition)| match step {
-            WorldTransition::Node { node, outcome_id, .. } => ActionDetails {
-                node: Some(node),
-                kept_writes: cache.untimed.image(outcome_id).kept,
-                crash_mode: cache.untimed.details(outcome_id).crash_mode,
-                waits_until: cache.untimed.details(outcome_id).waits_until,
-                ..ActionDetails::default()
-            },
-            WorldTransition::Respond(op, number) => {
-                let index = operation_index(&self.asked, op);
-                let node = cache.clients.response(index, number).from;
-                let redirect = self.followed_redirect(&state, index, number);
-                ActionDetails { node, redirect, ..ActionDetails::default() }
-            }
-            WorldTransition::Retry(op, to) => {
-                ActionDetails { retry: Some((op, to)), ..ActionDetails::default() }
-            }
-            _ => ActionDetails::default(),
-        };
-        steps.into_iter().map(details_of).collect()
     }
 
     /// Returns the step with this ordinal.
@@ -145,15 +132,19 @@ impl WorldModel {
             }
             WorldTransition::Respond(op, number) => {
                 let index = operation_index(&self.asked, op);
-                PathEvent::Answer(op, self.cache.borrow().clients.response(index, number).answer)
+                let cache = self.cache.borrow();
+                let response = cache.clients.response(index, number);
+                let action = PathAction::new(PathEvent::Answer(op, response.answer), response.from);
+                let redirect = self.followed_redirect(state, index, number);
+                return PathAction { redirect, ..action };
             }
             WorldTransition::TimeOut(op) => PathEvent::GiveUp(op),
-            WorldTransition::Retry(..)
-            | WorldTransition::DropAtDownNode(_)
+            WorldTransition::Retry(op, to) => PathEvent::Retry(op, to),
+            WorldTransition::DropAtDownNode(_)
             | WorldTransition::Lose(_)
             | WorldTransition::Duplicate(_) => PathEvent::Link,
         };
-        PathAction { what: event, cut: None, kept: 0, files: None, choices: Vec::new() }
+        PathAction::new(event, None)
     }
 
     pub(super) fn path_event(
@@ -200,10 +191,10 @@ impl WorldModel {
         // directory changes. They are not choices of the protocol.
         let mut choices = outcome.branches.clone();
         let tail = usize::from(outcome.kept + outcome.lost > 0);
-        let files = cache.untimed.image(outcome_id).branch_count;
-        let mode = usize::from(cache.untimed.details(outcome_id).has_mode_branch);
+        let files = outcome.crash.file_branches;
+        let mode = usize::from(outcome.crash.has_mode_branch);
         // A script states where a kill cuts a write as it does a choice.
-        let cut = choices.pop_if(|_| cache.untimed.details(outcome_id).has_cut_branch);
+        let cut = choices.pop_if(|_| outcome.crash.has_cut_branch);
         choices.truncate(choices.len() - mode - tail - files);
         choices.extend(cut);
         let readings = outcome.readings.iter().rev().map(|index| *index as usize);
@@ -214,6 +205,11 @@ impl WorldModel {
             kept: outcome.kept,
             files: outcome.files,
             choices,
+            node: Some(node),
+            kept_writes: outcome.crash.kept_writes.clone(),
+            crash_mode: outcome.crash.mode,
+            waits_until: outcome.waits_until,
+            redirect: None,
         }
     }
 }

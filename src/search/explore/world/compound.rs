@@ -24,8 +24,8 @@ use crate::{
         clients::retry_policy::ReplyHint,
         events::{operations::Answer, signal::SignalKind},
         untimed::{
-            DiskActivity, HandlerCrashPoint, LocalStateId, MessageId, NodeInput, NodeTransition,
-            NotExplorable, TransitionId, UntimedDriver, ViewId,
+            DiskActivity, HandlerCrashPoint, LocalStateId, MessageId, NodeInput, NodeStepper,
+            NodeTransition, TransitionId, ViewId,
         },
     },
 };
@@ -42,7 +42,7 @@ pub(super) struct NodeStep {
 }
 
 impl NodeStep {
-    pub(super) fn crashes(self, untimed: &dyn UntimedDriver) -> bool {
+    pub(super) fn crashes(self, untimed: &NodeStepper) -> bool {
         self.input == NodeInput::Crash
             || untimed.outcome(self.transition).cut != HandlerCrashPoint::Nowhere
     }
@@ -88,19 +88,19 @@ impl Compounds {
     /// tokens.
     pub(super) fn of(
         &mut self,
-        untimed: &mut dyn UntimedDriver,
+        untimed: &mut NodeStepper,
         at: LocalStateId,
         query: Query,
-    ) -> Result<Range<u32>, NotExplorable> {
+    ) -> Range<u32> {
         let index = at.0 as usize;
         if let Some(known) = self.by_state.get(index).and_then(|table| table.get(&query)) {
-            return Ok(known.clone());
+            return known.clone();
         }
         let is_disk_idle = untimed.situation(at).disk == DiskActivity::Idle;
         let mut builder = Builder { untimed, may_crash: query.may_crash, found: Vec::new() };
-        builder.extend(&[], at, query.input, is_disk_idle)?;
+        builder.extend(&[], at, query.input, is_disk_idle);
         if query.may_crash && query.input != NodeInput::Crash {
-            builder.omit_covered_crashes(at, self.keeps_views)?;
+            builder.omit_covered_crashes(at, self.keeps_views);
         }
         builder.omit_idle_inputs(at);
 
@@ -109,12 +109,12 @@ impl Compounds {
             self.by_state.resize_with(index + 1, Table::new);
         }
         self.by_state[index].insert(query, ids.clone());
-        Ok(ids)
+        ids
     }
 }
 
 struct Builder<'a> {
-    untimed: &'a mut dyn UntimedDriver,
+    untimed: &'a mut NodeStepper,
     may_crash: bool,
     found: Vec<Vec<NodeStep>>,
 }
@@ -122,32 +122,25 @@ struct Builder<'a> {
 impl Builder<'_> {
     /// Adds the compounds that continue `prefix` with an input. `may_merge` is false behind a grouped
     /// sync, during which the node has handled other events.
-    fn extend(
-        &mut self,
-        prefix: &[NodeStep],
-        at: LocalStateId,
-        input: NodeInput,
-        may_merge: bool,
-    ) -> Result<(), NotExplorable> {
+    fn extend(&mut self, prefix: &[NodeStep], at: LocalStateId, input: NodeInput, may_merge: bool) {
         let with = |id: u32| [prefix, &[NodeStep { input, transition: TransitionId(id) }]].concat();
-        for id in self.untimed.outcomes(at, input)? {
+        for id in self.untimed.outcomes(at, input) {
             let next = self.untimed.outcome(TransitionId(id)).next;
-            let can_wait =
-                self.is_silent(TransitionId(id)) && !self.untimed.sets_timer(TransitionId(id));
+            let can_wait = self.is_silent(TransitionId(id))
+                && !self.untimed.outcome(TransitionId(id)).sets_timer;
             if may_merge && can_wait && self.is_blocked(next) {
-                self.extend(&with(id), next, NodeInput::Durable, true)?;
+                self.extend(&with(id), next, NodeInput::Durable, true);
                 if self.may_crash {
-                    self.extend(&with(id), next, NodeInput::Crash, false)?;
+                    self.extend(&with(id), next, NodeInput::Crash, false);
                 }
             } else {
                 self.found.push(with(id));
             }
         }
         if self.may_crash && input != NodeInput::Crash {
-            let cuts = self.untimed.cuts(at, input)?;
+            let cuts = self.untimed.cuts(at, input);
             self.found.extend(cuts.map(with));
         }
-        Ok(())
     }
 
     fn is_blocked(&self, at: LocalStateId) -> bool {
@@ -157,12 +150,13 @@ impl Builder<'_> {
 
     /// Returns whether nothing outside the node sees a transition, and it reads no clock.
     fn is_silent(&self, id: TransitionId) -> bool {
-        let NodeTransition { sent, answers, signals, earliest, .. } = self.untimed.outcome(id);
+        let NodeTransition { sent, answers, signals, earliest, views, .. } =
+            self.untimed.outcome(id);
         sent.is_empty()
             && answers.is_empty()
             && signals.is_empty()
             && earliest.is_none()
-            && self.untimed.views(id).is_empty()
+            && views.is_empty()
     }
 
     fn omit_idle_inputs(&mut self, at: LocalStateId) {
@@ -175,11 +169,7 @@ impl Builder<'_> {
     }
 
     /// Omits each crash that one between two handlers covers: before this input, or after it.
-    fn omit_covered_crashes(
-        &mut self,
-        at: LocalStateId,
-        keeps_views: bool,
-    ) -> Result<(), NotExplorable> {
+    fn omit_covered_crashes(&mut self, at: LocalStateId, keeps_views: bool) {
         let mut survived = Vec::new();
         if self.untimed.situation(at).is_up {
             survived.push(Effects::none(at));
@@ -190,7 +180,7 @@ impl Builder<'_> {
 
         let mut covering = BTreeMap::<LocalStateId, Vec<Effects>>::new();
         for before in survived {
-            for id in self.untimed.outcomes(before.next, NodeInput::Crash)? {
+            for id in self.untimed.outcomes(before.next, NodeInput::Crash) {
                 let mut effects = before.clone();
                 effects.add(self.untimed, TransitionId(id));
                 covering.entry(effects.next).or_default().push(effects);
@@ -204,7 +194,6 @@ impl Builder<'_> {
             !self.crashes(steps) || !others.any(|other| other.covers(&own, keeps_views))
         });
         self.found = found;
-        Ok(())
     }
 
     fn crashes(&self, steps: &[NodeStep]) -> bool {
@@ -235,20 +224,20 @@ impl Effects {
         }
     }
 
-    pub(super) fn of(untimed: &dyn UntimedDriver, at: LocalStateId, steps: &[NodeStep]) -> Self {
+    pub(super) fn of(untimed: &NodeStepper, at: LocalStateId, steps: &[NodeStep]) -> Self {
         let mut effects = Self::none(at);
         steps.iter().for_each(|step| effects.add(untimed, step.transition));
         effects
     }
 
-    fn add(&mut self, untimed: &dyn UntimedDriver, id: TransitionId) {
+    fn add(&mut self, untimed: &NodeStepper, id: TransitionId) {
         let transition = untimed.outcome(id);
         self.next = transition.next;
         self.sent.extend(&transition.sent);
-        let hints = untimed.details(id).hints.iter().copied();
+        let hints = transition.hints.iter().copied();
         self.answers.extend(transition.answers.iter().copied().zip(hints));
         self.signals.extend(&transition.signals);
-        self.views.extend(untimed.views(id));
+        self.views.extend(&transition.views);
         self.earliest = transition.earliest.or(self.earliest);
     }
 

@@ -114,7 +114,7 @@ impl WorldModel {
         let cache = &mut *self.cache.borrow_mut();
         let at = state.nodes[usize::from(node.0)];
         let outcome = cache.untimed.outcome(outcome_id).clone();
-        if let Some(time) = cache.untimed.details(outcome_id).waits_until {
+        if let Some(time) = cache.untimed.outcome(outcome_id).waits_until {
             description = format!("time passes until {time}, and then {description}");
         }
         match outcome.cut {
@@ -129,7 +129,7 @@ impl WorldModel {
                 _ = write!(description, ", and crashes after {effects} effects");
             }
         }
-        let crash_mode = cache.untimed.details(outcome_id).crash_mode;
+        let crash_mode = cache.untimed.outcome(outcome_id).crash.mode;
         description.push_str(match crash_mode {
             CrashMode::Keep => "",
             CrashMode::Wipe => ", losing its disk",

@@ -7,7 +7,7 @@ use crate::{
     base::ids::NodeId,
     engine::{
         faults::CrashMode,
-        untimed::{TransitionId, UntimedDriver},
+        untimed::{NodeStepper, TransitionId},
     },
     search::explore::scope::{NodeCrashes, Omission, ScenarioScope},
 };
@@ -90,7 +90,7 @@ impl WorldModel {
 
 impl WorldState {
     /// Returns whether a transition wipes a disk, although the scenario allows no further wipe.
-    pub(super) fn forbids(&self, untimed: &dyn UntimedDriver, transition: TransitionId) -> bool {
-        self.wipes_left == 0 && untimed.details(transition).crash_mode == CrashMode::Wipe
+    pub(super) fn forbids(&self, untimed: &NodeStepper, transition: TransitionId) -> bool {
+        self.wipes_left == 0 && untimed.outcome(transition).crash.mode == CrashMode::Wipe
     }
 }

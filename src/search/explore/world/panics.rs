@@ -27,7 +27,6 @@ type Catcher<'a> = &'a dyn Fn(&mut dyn FnMut()) -> Result<(), String>;
 pub(crate) struct PanickingPath {
     /// Its path ends before that step, and its story includes it.
     pub(crate) found: Counterexample,
-    pub(crate) node: NodeId,
     pub(crate) last_action: PathAction,
 }
 
@@ -83,7 +82,7 @@ impl WorldModel {
         let state = replay(self, &found.path)?.pop()?;
         found.story.push(format!("{}, and panics", self.describe_input(&state, node, input)));
         let what = self.path_event(&state, node, input);
-        let last_action = PathAction { what, cut: None, kept: 0, files: None, choices: Vec::new() };
-        Some(PanickingPath { found, node, last_action })
+        let last_action = PathAction::new(what, Some(node));
+        Some(PanickingPath { found, last_action })
     }
 }

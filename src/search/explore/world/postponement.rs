@@ -20,7 +20,7 @@ use crate::{
     base::time::Time,
     engine::{
         clients::retry_policy::ReplyHint,
-        untimed::{DiskActivity, LocalStateId, NodeInput, NotExplorable, UntimedDriver},
+        untimed::{DiskActivity, LocalStateId, NodeInput, NodeStepper},
     },
 };
 use std::{collections::BTreeMap, ops::Range};
@@ -79,17 +79,17 @@ impl Postponement {
     /// there are too many.
     pub(super) fn compounds(
         &mut self,
-        untimed: &mut dyn UntimedDriver,
+        untimed: &mut NodeStepper,
         compounds: &mut Compounds,
-    ) -> Result<Option<Range<u32>>, NotExplorable> {
+    ) -> Option<Range<u32>> {
         if let Some(known) = self.known.get(&self.situation) {
-            return Ok(known.clone());
+            return known.clone();
         }
         let Self { unobserved, ref situation, .. } = *self;
         let mut search = Search { untimed, compounds, unobserved, situation };
-        let ids = search.run()?.map(|found| compounds.add(found));
+        let ids = search.run().map(|found| compounds.add(found));
         self.known.insert(self.situation.clone(), ids.clone());
-        Ok(ids)
+        ids
     }
 }
 
@@ -103,60 +103,60 @@ struct Point {
 }
 
 struct Search<'a> {
-    untimed: &'a mut dyn UntimedDriver,
+    untimed: &'a mut NodeStepper,
     compounds: &'a mut Compounds,
     unobserved: Unobserved,
     situation: &'a Situation,
 }
 
 impl Search<'_> {
-    fn run(&mut self) -> Result<Option<Vec<Vec<NodeStep>>>, NotExplorable> {
+    fn run(&mut self) -> Option<Vec<Vec<NodeStep>>> {
         let at = self.situation.at;
         let offered = self.situation.offered.clone();
         let mut points = vec![Point { at, offered, steps: Vec::new(), sources: Vec::new() }];
         let mut found = Vec::new();
         for index in 0..POINTS_MAX {
-            let Some(point) = points.get(index) else { return Ok(Some(found)) };
+            let Some(point) = points.get(index) else { return Some(found) };
             let at = point.at;
             for input in self.inputs(at, &point.offered) {
-                for id in self.compounds_of(at, input)? {
+                for id in self.compounds_of(at, input) {
                     let steps = [&points[index].steps, self.compounds.steps(id)].concat();
                     let effects = self.observed(at, id);
                     if self.is_quiet(input, id, &effects) {
-                        if self.accumulates(effects.next, input)? {
-                            return Ok(None);
+                        if self.accumulates(effects.next, input) {
+                            return None;
                         }
                         self.add_point(&mut points, index, input, effects.next, steps);
-                    } else if !self.can_come_first(&points, index, input, &effects)? {
+                    } else if !self.can_come_first(&points, index, input, &effects) {
                         found.push(steps);
                     }
                 }
             }
         }
-        Ok(None)
+        None
     }
 
     /// Returns whether a message that stays in flight keeps leading quietly to new states, as when
     /// each delivery queues a reply behind a grouped sync.
-    fn accumulates(&mut self, at: LocalStateId, input: NodeInput) -> Result<bool, NotExplorable> {
+    fn accumulates(&mut self, at: LocalStateId, input: NodeInput) -> bool {
         if !self.unobserved.deliveries || !matches!(input, NodeInput::Deliver(_)) {
-            return Ok(false);
+            return false;
         }
         let mut visited = vec![at];
         for index in 0..REDELIVERIES_MAX {
             let from = visited[index];
             if !self.untimed.situation(from).takes_input {
-                return Ok(false);
+                return false;
             }
-            let next = self.compounds_of(from, input)?.find_map(|id| {
+            let next = self.compounds_of(from, input).find_map(|id| {
                 let effects = self.observed(from, id);
                 let is_new = !visited.contains(&effects.next);
                 (is_new && self.is_quiet(input, id, &effects)).then_some(effects.next)
             });
-            let Some(next) = next else { return Ok(false) };
+            let Some(next) = next else { return false };
             visited.push(next);
         }
-        Ok(true)
+        true
     }
 
     fn add_point(
@@ -201,11 +201,7 @@ impl Search<'_> {
         inputs
     }
 
-    fn compounds_of(
-        &mut self,
-        at: LocalStateId,
-        input: NodeInput,
-    ) -> Result<Range<u32>, NotExplorable> {
+    fn compounds_of(&mut self, at: LocalStateId, input: NodeInput) -> Range<u32> {
         let Situation { may_crash, time_lower_bound, tokens, .. } = *self.situation;
         self.compounds.of(self.untimed, at, Query { input, may_crash, time_lower_bound, tokens })
     }
@@ -235,7 +231,7 @@ impl Search<'_> {
         matches!(input, NodeInput::Deliver(_) | NodeInput::Local(_))
             && *effects == Effects::none(effects.next)
             && self.untimed.situation(effects.next).is_up
-            && !steps.any(|step| self.untimed.sets_timer(step.transition))
+            && !steps.any(|step| self.untimed.outcome(step.transition).sets_timer)
             && !self.awaits_local(effects.next)
     }
 
@@ -250,45 +246,40 @@ impl Search<'_> {
         index: usize,
         input: NodeInput,
         effects: &Effects,
-    ) -> Result<bool, NotExplorable> {
+    ) -> bool {
         for &(source, delivery) in &points[index].sources {
             let Point { at, ref offered, .. } = points[source];
             if !self.inputs(at, offered).contains(&input) {
                 continue;
             }
-            for id in self.compounds_of(at, input)? {
+            for id in self.compounds_of(at, input) {
                 let earlier = self.observed(at, id);
                 let between = earlier.next;
                 if (Effects { next: effects.next, ..earlier }) == *effects
-                    && self.leads_quietly(between, delivery, effects.next)?
+                    && self.leads_quietly(between, delivery, effects.next)
                 {
-                    return Ok(true);
+                    return true;
                 }
             }
         }
-        Ok(false)
+        false
     }
 
     /// Returns whether a delivery, or leaving its message in flight, leads from one state to another.
-    fn leads_quietly(
-        &mut self,
-        from: LocalStateId,
-        delivery: NodeInput,
-        to: LocalStateId,
-    ) -> Result<bool, NotExplorable> {
+    fn leads_quietly(&mut self, from: LocalStateId, delivery: NodeInput, to: LocalStateId) -> bool {
         if from == to {
-            return Ok(true);
+            return true;
         }
         let offered = match delivery {
             NodeInput::Deliver(_) => vec![delivery],
             _ => Vec::new(),
         };
         if self.awaits_local(from) || !self.inputs(from, &offered).contains(&delivery) {
-            return Ok(false);
+            return false;
         }
-        Ok(self.compounds_of(from, delivery)?.any(|id| {
+        self.compounds_of(from, delivery).any(|id| {
             let effects = self.observed(from, id);
             effects.next == to && self.is_quiet(delivery, id, &effects)
-        }))
+        })
     }
 }

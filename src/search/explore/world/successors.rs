@@ -21,9 +21,7 @@ use crate::{
     base::ids::NodeId,
     engine::{
         faults::CrashMode,
-        untimed::{
-            DiskActivity, LocalStateId, MessageId, NodeInput, NodeTransition, UntimedDriver,
-        },
+        untimed::{DiskActivity, LocalStateId, MessageId, NodeInput, NodeStepper, NodeTransition},
     },
     search::explore::{monitors::SignalSource, prelude::*},
 };
@@ -199,20 +197,18 @@ impl<'a> SuccessorGenerator<'a> {
         let outcome_ids = {
             let cache = &mut *self.model.cache.borrow_mut();
             cache.begin_at(self.state);
-            let ModelCache { untimed, error: refused, .. } = cache;
-            let outcome_ids = if crash_mid_handler {
-                untimed.cuts(at, stimulus)
+            if crash_mid_handler {
+                cache.untimed.cuts(at, stimulus)
             } else {
-                untimed.outcomes(at, stimulus)
-            };
-            outcome_ids.inspect_err(|error| *refused = Some((*error).into())).unwrap_or_default()
+                cache.untimed.outcomes(at, stimulus)
+            }
         };
         assert!(outcome_ids.len() >> OUTCOME_BITS == 0, "the outcome index fits into an ordinal");
         for (ordinal, outcome_id) in
             (self.event << OUTCOME_BITS..).map(Ordinal).zip(outcome_ids.map(TransitionId))
         {
             if self.only.is_some_and(|only| only != ordinal)
-                || self.state.forbids(self.model.cache.borrow().untimed.as_ref(), outcome_id)
+                || self.state.forbids(&self.model.cache.borrow().untimed, outcome_id)
             {
                 continue;
             }
@@ -251,7 +247,7 @@ impl<'a> SuccessorGenerator<'a> {
                 self.next.clone_from(self.state);
                 self.next.add_message(
                     message,
-                    self.model.cache.borrow().untimed.as_ref(),
+                    &self.model.cache.borrow().untimed,
                     Network::Multiset,
                 );
                 self.next.budgets_left.duplicates -= 1;
@@ -307,12 +303,12 @@ impl WorldState {
         }
         self.add_responses(model, cache, node, outcome_id);
         let ModelCache { untimed, monitors, invariants, .. } = cache;
-        if step.crashes(untimed.as_ref()) {
+        if step.crashes(untimed) {
             self.budgets_left.crashes -= 1;
-            self.wipes_left -= u16::from(untimed.details(outcome_id).crash_mode == CrashMode::Wipe);
+            self.wipes_left -= u16::from(untimed.outcome(outcome_id).crash.mode == CrashMode::Wipe);
         }
         if let (Some(invariants), Some(id)) = (invariants, &mut self.invariants) {
-            *id = invariants.advance(untimed.as_mut(), *id, &self.nodes, node, outcome_id);
+            *id = invariants.advance(untimed, *id, &self.nodes, node, outcome_id);
         }
         let NodeTransition { next, sent, signals, earliest, .. } = untimed.outcome(outcome_id);
         self.time_lower_bound = earliest.unwrap_or(self.time_lower_bound);
@@ -322,7 +318,7 @@ impl WorldState {
         self.nodes_sum = self.nodes_sum.wrapping_sub(before).wrapping_add(after);
         *node_state = *next;
         for &message in sent {
-            self.add_message(message, untimed.as_ref(), options.network);
+            self.add_message(message, untimed, options.network);
         }
         self.monitor =
             monitors.advance(self.monitor, SignalSource::Transition(outcome_id), signals);
@@ -334,7 +330,7 @@ impl WorldState {
         self.messages_sum = self.messages_sum.wrapping_sub(cache.untimed.message(message).key);
     }
 
-    fn add_message(&mut self, message: MessageId, untimed: &dyn UntimedDriver, network: Network) {
+    fn add_message(&mut self, message: MessageId, untimed: &NodeStepper, network: Network) {
         let info = untimed.message(message);
         let in_flight =
             InFlightMessage { to: info.to, from: info.from, key_low: info.key as u64, message };

@@ -268,7 +268,7 @@ impl SuccessorGenerator<'_> {
     fn notify_invariants(&mut self, step: ClientStep) {
         let ModelCache { invariants, untimed, .. } = &mut *self.model.cache.borrow_mut();
         if let (Some(invariants), Some(id)) = (invariants, &mut self.next.invariants) {
-            *id = invariants.advance_history(untimed.as_mut(), *id, &self.next.nodes, step);
+            *id = invariants.advance_history(untimed, *id, &self.next.nodes, step);
         }
     }
 
@@ -375,7 +375,7 @@ impl WorldState {
         if answers.is_empty() {
             return;
         }
-        for (&(op, answer), &hint) in answers.iter().zip(&untimed.details(transition).hints) {
+        for (&(op, answer), &hint) in answers.iter().zip(&untimed.outcome(transition).hints) {
             *has_success |= answer != Answer::NotDone;
             let index = operation_index(&model.asked, op);
             let token = clients.token(self.sessions, model.asked[index].entry.client);

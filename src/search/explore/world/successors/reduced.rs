@@ -43,9 +43,7 @@ impl SuccessorGenerator<'_> {
             return false;
         }
         match invariants.as_mut().zip(self.state.invariants) {
-            Some((invariants, id)) => {
-                !invariants.sees_states(untimed.as_mut(), id, &self.state.nodes)
-            }
+            Some((invariants, id)) => !invariants.sees_states(untimed, id, &self.state.nodes),
             None => true,
         }
     }
@@ -68,7 +66,7 @@ impl SuccessorGenerator<'_> {
         let Self { model, state, .. } = *self;
         let cache = &mut *model.cache.borrow_mut();
         cache.begin_at(state);
-        let ModelCache { untimed, compounds, postponement, clients, error, .. } = cache;
+        let ModelCache { untimed, compounds, postponement, clients, .. } = cache;
         let at = state.nodes[usize::from(node.0)];
         let is_unbounded =
             state.budgets_left.firings.is_none() && model.options.network == Network::Multiset;
@@ -88,10 +86,7 @@ impl SuccessorGenerator<'_> {
         let messages = state.messages.iter().filter(|in_flight| in_flight.to == node);
         situation.offered.extend(messages.map(|in_flight| NodeInput::Deliver(in_flight.message)));
         situation.offered.extend(model.requests_to(state, node).map(NodeInput::Request));
-        postponement.compounds(untimed.as_mut(), compounds).unwrap_or_else(|refused| {
-            *error = Some(refused.into());
-            Some(0..0)
-        })
+        postponement.compounds(untimed, compounds)
     }
 
     fn emit_compounds(&mut self, node: NodeId, ids: Range<u32>) {
@@ -102,7 +97,7 @@ impl SuccessorGenerator<'_> {
             }
             let mut cache = self.model.cache.borrow_mut();
             let mut steps = cache.compounds.steps(compound).iter();
-            if steps.any(|step| self.state.forbids(cache.untimed.as_ref(), step.transition)) {
+            if steps.any(|step| self.state.forbids(&cache.untimed, step.transition)) {
                 continue;
             }
             self.next.clone_from(self.state);
@@ -229,7 +224,6 @@ impl ModelCache {
             tokens: self.clients.tokens_id(state.sessions),
         };
         let at = state.nodes[usize::from(node.0)];
-        let ids = self.compounds.of(self.untimed.as_mut(), at, query);
-        ids.inspect_err(|error| self.error = Some((*error).into())).unwrap_or_default()
+        self.compounds.of(&mut self.untimed, at, query)
     }
 }
