@@ -64,39 +64,21 @@ pub trait ProtocolFactory: Send + Sync {
     /// Returns the named steps that the guarantees depend on.
     fn steps(&self) -> &'static [StepInfo];
     /// Returns the supported requests; empty if undeclared.
-    fn requests(&self) -> &'static [RequestKind] {
-        &[]
-    }
+    fn requests(&self) -> &'static [RequestKind];
     /// Returns the custom request, response and fact types.
-    fn words(&self) -> Vec<&'static CustomTypeInfo> {
-        Vec::new()
-    }
+    fn words(&self) -> Vec<&'static CustomTypeInfo>;
     /// Returns alternative settings that may avoid a failure.
     fn alternatives(&self) -> &'static [Alternative];
     /// Returns the guaranteed properties and their exceptions.
-    fn promises(&self) -> GuaranteeInfo {
-        GuaranteeInfo::default()
-    }
+    fn promises(&self) -> GuaranteeInfo;
     /// Returns the default settings in scenario syntax.
     fn default_settings(&self) -> String;
     /// Returns the schema of the settings, if declared.
-    fn settings(&self) -> Option<SettingsSchema> {
-        None
-    }
+    fn settings(&self) -> Option<SettingsSchema>;
     /// Returns the names and kinds of the protocol's invariants.
-    #[doc(hidden)]
-    fn invariants(&self) -> Vec<InvariantInfo> {
-        Vec::new()
-    }
+    fn invariants(&self) -> Vec<InvariantInfo>;
     /// Returns the variants that the settings accept in place of an unknown one.
-    #[doc(hidden)]
-    fn expected_variants(
-        &self,
-        _text: &str,
-        _settings: &NamedValue<'_>,
-    ) -> &'static [&'static str] {
-        &[]
-    }
+    fn expected_variants(&self, text: &str, settings: &NamedValue<'_>) -> &'static [&'static str];
     /// Returns a workload and checks for a starter scenario.
     fn example(&self) -> ExampleScenario;
     /// Parses the protocol's settings from scenario text, such as
@@ -125,24 +107,14 @@ pub trait ConfiguredProtocol: Send + Sync {
     /// Returns the settings that parsed but are invalid.
     fn bad_settings(&self) -> Vec<BadSetting>;
     /// Returns the settings that the other settings make ineffective.
-    fn idle_settings(&self) -> Vec<UnusedSetting> {
-        Vec::new()
-    }
+    fn idle_settings(&self) -> Vec<UnusedSetting>;
     /// Returns the properties that the settings never reach.
-    fn unreachable_properties(&self, _inputs: &ScenarioInputs<'_>) -> Vec<UnreachableProperty> {
-        Vec::new()
-    }
+    fn unreachable_properties(&self, inputs: &ScenarioInputs<'_>) -> Vec<UnreachableProperty>;
     /// Formats the settings that are in effect, including defaults that depend on other settings.
-    #[doc(hidden)]
-    fn effective_settings(&self) -> String {
-        self.settings()
-    }
+    fn effective_settings(&self) -> String;
     /// Resolves the settings against the rest of the scenario. Returns `None` if they do not depend
     /// on it.
-    #[doc(hidden)]
-    fn bind(&self, _context: &mut LoadContext<'_>) -> Option<Box<dyn ConfiguredProtocol>> {
-        None
-    }
+    fn bind(&self, context: &mut LoadContext<'_>) -> Option<Box<dyn ConfiguredProtocol>>;
     /// Formats all settings, including defaults. The text is meant only for comparison.
     fn settings(&self) -> String;
     /// Returns the names of the nodes and of the message, record and timer types.
@@ -150,14 +122,10 @@ pub trait ConfiguredProtocol: Send + Sync {
     /// Returns the faults that the protocol claims to tolerate.
     fn tolerance(&self) -> FaultTolerance;
     /// Returns the guaranteed properties, given a predicate on the names of the possible faults.
-    fn promised(&self, _may_occur: &dyn Fn(&str) -> bool) -> Vec<&'static str> {
-        Vec::new()
-    }
+    fn promised(&self, may_occur: &dyn Fn(&str) -> bool) -> Vec<&'static str>;
     /// Returns the exceptions to the guarantees under these settings. Each lists the faults that it
     /// requires.
-    fn exceptions(&self) -> Vec<Exception> {
-        Vec::new()
-    }
+    fn exceptions(&self) -> Vec<Exception>;
     /// Creates a simulation, which must be reset before it runs.
     fn simulation(&self, setup: Arc<RunSetup>) -> Box<dyn Simulation>;
     /// Creates the untimed driver for the model checker.
@@ -171,11 +139,10 @@ pub trait Simulation {
     /// Runs to the end.
     fn run(&mut self, sink: &mut dyn SignalSink) -> RunSummary;
     /// Lowers the event limit of unrecorded runs.
-    fn limit(&mut self, _events_max: u64) {}
+    fn limit(&mut self, events_max: u64);
     /// Reduces the rest of a recording to what a summary needs: faults, the work that crashes
     /// interrupt, and the latest entries. Other entries have texts only from `text_from` on.
-    #[doc(hidden)]
-    fn start_outline(&mut self, _text_from: EventId) {}
+    fn start_outline(&mut self, text_from: EventId);
     /// Handles the next event without checking it. Returns false when the run is over.
     fn step(&mut self) -> bool;
     /// Clones the simulation in its current state.
@@ -186,24 +153,13 @@ pub trait Simulation {
     /// Returns a snapshot of a node without its log.
     fn glance(&self, node: NodeId) -> NodeView;
     /// Returns [`Protocol::stored_data`], or null for a node that is down.
-    #[doc(hidden)]
-    fn stored_data(&self, _node: NodeId) -> serde_json::Value {
-        serde_json::Value::Null
-    }
+    fn stored_data(&self, node: NodeId) -> serde_json::Value;
     /// Returns [`Protocol::queued_requests`], or zero for a node that is down.
-    #[doc(hidden)]
-    fn queued_requests(&self, _node: NodeId) -> usize {
-        0
-    }
+    fn queued_requests(&self, node: NodeId) -> usize;
     /// Returns a node's [`Protocol::card`].
-    fn card(&self, _node: NodeId) -> Option<Card> {
-        None
-    }
+    fn card(&self, node: NodeId) -> Option<Card>;
     /// Returns a node's state as `Debug` text with marks, or `None` for a node that is down.
-    #[doc(hidden)]
-    fn marked_state(&self, _node: NodeId) -> Option<String> {
-        None
-    }
+    fn marked_state(&self, node: NodeId) -> Option<String>;
     /// Samples a node's metrics.
     fn gauges(&self, node: NodeId) -> NodeGauges;
     /// Returns the messages in flight, in arrival order.
@@ -213,10 +169,8 @@ pub trait Simulation {
     fn trace(&self) -> &Trace;
     /// Returns the trace entries; empty unless the run is recorded.
     fn entries(&self) -> &[TraceEntry];
-    /// Takes the trace entries, avoiding a copy where possible.
-    fn take_entries(&mut self) -> Vec<TraceEntry> {
-        self.entries().to_vec()
-    }
+    /// Takes the trace entries.
+    fn take_entries(&mut self) -> Vec<TraceEntry>;
     /// Returns the run's counters.
     fn counters(&self) -> &Counters;
     /// Returns what the run has recorded for reports.
@@ -226,10 +180,7 @@ pub trait Simulation {
     /// Returns the history of client operations.
     fn history(&self) -> &[HistoryEntry];
     /// Returns the clients that the quiet tail has stopped, in the order in which they stopped.
-    #[doc(hidden)]
-    fn stopped_clients(&self) -> &[StoppedClient] {
-        &[]
-    }
+    fn stopped_clients(&self) -> &[StoppedClient];
     /// Returns the decision log; empty unless the run is recorded.
     fn decisions(&self) -> &[RandomDecision];
     /// Returns the statistics of each fault rule.
@@ -237,37 +188,20 @@ pub trait Simulation {
     /// Describes each node's unfinished work.
     fn waiting(&self) -> Vec<(NodeId, String)>;
     /// Returns what the run has shown about each of the protocol's invariants.
-    #[doc(hidden)]
-    fn invariants(&self) -> &[InvariantStatus] {
-        &[]
-    }
+    fn invariants(&self) -> &[InvariantStatus];
     /// Prepares a repetition of the finished run that finds the origins of its violated invariants,
     /// and records the changes of the handlers among these events.
-    #[doc(hidden)]
-    fn prepare_explanation(&mut self, _events: RangeInclusive<EventId>) {}
+    fn prepare_explanation(&mut self, events: RangeInclusive<EventId>);
     /// Returns the changes that such a repetition has recorded.
-    #[doc(hidden)]
-    fn take_changes(&mut self) -> Changes {
-        Changes::default()
-    }
+    fn take_changes(&mut self) -> Changes;
     /// Returns what a replay of its runs needs.
-    #[doc(hidden)]
-    fn replay_source(&self) -> ReplaySource {
-        ReplaySource::default()
-    }
+    fn replay_source(&self) -> ReplaySource;
     /// Cleans up after a handler that has panicked, and completes the recording.
-    #[doc(hidden)]
-    fn clear_wreckage(&mut self) {}
+    fn clear_wreckage(&mut self);
     /// Returns whether a node has taken a disk handle. A fork may then share its storage engine.
-    #[doc(hidden)]
-    fn has_disk_handle(&self) -> bool {
-        false
-    }
+    fn has_disk_handle(&self) -> bool;
     /// Returns the files and directories of a node, as a read would find them.
-    #[doc(hidden)]
-    fn files(&self, _node: NodeId) -> FileTree {
-        FileTree::default()
-    }
+    fn files(&self, node: NodeId) -> FileTree;
     /// Returns the digest of the current state.
     fn digest(&self) -> u128;
 }
