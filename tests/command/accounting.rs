@@ -483,17 +483,19 @@ fn run_and_sweep_list_the_differences_from_products_that_they_came_near() {
         "grant a lock twice",
         "Stripe rejects a key",
     ];
-    let old = Scenario::new("presets", text).with("checks: [],", "checks: [], version: 2,");
-    let old = old.with("preset: PostgreSql,", "preset: PostgreSql, isolation: Serial,");
+    let serial = Scenario::new("presets", text)
+        .with("preset: PostgreSql,", "preset: PostgreSql, isolation: Serial,");
+    let old = serial.with("checks: [],", "checks: [], version: 2,");
+    old.assert_run_and_sweep_report(0, &["This saved run keeps the models"]);
     for command in ["run s.ron", "sweep s.ron -n 2"] {
-        assert!(!old.call(0, command).0.contains("left out"));
-        let all = old.call(0, &format!("{command} --verbose")).0;
-        let json = old.json(0, command)["left_out"].to_string();
+        assert!(!serial.call(0, command).0.contains("left out"));
+        let all = serial.call(0, &format!("{command} --verbose")).0;
+        let json = serial.json(0, command)["left_out"].to_string();
         assert!(differences.iter().all(|text| all.contains(text) && json.contains(text)), "{all}");
     }
     // The cache restarts, and the lease service does not.
     let crash = r#"faults: [(id: "crash", when: At("10ms"), do: Crash(node: Node("redis1"), down: "10ms"))], checks:"#;
-    let crashed = old.with("checks:", crash);
+    let crashed = serial.with("checks:", crash);
     crashed.assert_run_and_sweep_report(0, &["an invalidated entry can return"]);
     for command in ["run s.ron", "sweep s.ron -n 2"] {
         let screen = crashed.call(0, command).0;

@@ -275,11 +275,11 @@ fn a_recording_that_reaches_the_corrected_stall_of_a_consumer_says_why_it_differ
 
 #[test]
 #[ignore = "slow"]
-fn a_loss_that_tcp_repairs_in_version_3_is_named() {
+fn a_run_of_version_3_in_which_tcp_repairs_a_loss_names_its_version() {
     let folder = Folder::new("repaired_loss");
     let lossy = ["run", "system/tutorial_1", "--set", "faults.0.do=Lose"];
-    assert!(!folder.call(0, &lossy).0.contains("TCP resends"));
+    assert!(!folder.call(0, &lossy).0.contains("Version "));
     assert!(
-        folder.call(1, &[&lossy[..], &["--set", "version=3"]].concat()).0.contains("TCP resends")
+        folder.call(1, &[&lossy[..], &["--set", "version=3"]].concat()).0.contains("Version 3:")
     );
 }

@@ -29,7 +29,7 @@ use std::fmt;
 /// The behaviour of a real product that a scenario's model lacks.
 #[derive(Debug, Serialize)]
 pub(crate) struct Omission {
-    product: &'static str,
+    product: String,
     /// The names of the components that it concerns. Empty for the preset of a fixed protocol.
     components: Vec<String>,
     text: &'static str,
@@ -98,15 +98,6 @@ impl Component<'_> {
         self.has_variant(super::FIELD, preset)
     }
 
-    /// Returns whether the scenario's faults lose a message.
-    fn has_lose_fault(self) -> bool {
-        Self { settings: &self.plan.tree.root, ..self }.has_variant("faults", "Lose")
-    }
-
-    fn has_correction(self, correction: Correction) -> bool {
-        self.plan.version().has(correction)
-    }
-
     /// Returns the database that it reads, if it is a connector.
     fn database(self) -> Option<Self> {
         let text: &str = &self.plan.text;
@@ -144,9 +135,9 @@ fn differences() -> impl Iterator<Item = &'static Difference> {
 /// Returns what a scenario's model and checks leave out.
 pub(crate) fn omissions(plan: &Plan, reached: &Situations) -> Vec<Omission> {
     let mut all = omissions_of_model(plan, reached);
-    let has_check = |name| plan.checks.iter().any(|check| check.name == name);
-    let product = "OnePrimary";
-    if has_check(product) && !has_check("Takeover") && !has_check("Linearizable") {
+    let has_check = |name: &str| plan.checks.iter().any(|check| check.name == name);
+    let product = "OnePrimary".to_owned();
+    if has_check(&product) && !has_check("Takeover") && !has_check("Linearizable") {
         let text = "It counts per term, so it holds while primaries of different terms both accept \
                     writes. `Takeover` and `Linearizable` check what becomes of those writes.";
         all.push(Omission { product, components: Vec::new(), text, line: None, near: true });
@@ -159,7 +150,7 @@ pub(crate) fn omissions(plan: &Plan, reached: &Situations) -> Vec<Omission> {
 fn omissions_of_model(plan: &Plan, reached: &Situations) -> Vec<Omission> {
     let scenario: &str = &plan.text;
     if let Some(preset) = super::of(plan) {
-        let product = preset.system;
+        let product = preset.system.to_owned();
         let text = preset.left_out;
         return vec![Omission { product, components: Vec::new(), text, line: None, near: true }];
     }
@@ -167,10 +158,10 @@ fn omissions_of_model(plan: &Plan, reached: &Situations) -> Vec<Omission> {
     let Some(system) = protocol.filter(|protocol| protocol.name(scenario) == Some("System")) else {
         return Vec::new();
     };
-    let mut all = Vec::new();
+    let mut all = Vec::from_iter(omission_of_version(plan));
     for difference @ &Difference { section, applies, product, text, .. } in differences() {
         let mut groups = [false, true].map(|near| Omission {
-            product,
+            product: product.to_owned(),
             components: Vec::new(),
             text,
             line: None,
@@ -189,6 +180,18 @@ fn omissions_of_model(plan: &Plan, reached: &Situations) -> Vec<Omission> {
     }
     all.order_by_key(|omission| (!omission.near, omission.line));
     all
+}
+
+/// Returns the note for a saved run whose components differ from their products in further ways.
+fn omission_of_version(plan: &Plan) -> Option<Omission> {
+    // No later version has removed such a difference.
+    (!plan.version().has(Correction::FaultRulesAboveTcp)).then(|| Omission {
+        product: format!("Version {}", plan.version()),
+        components: Vec::new(),
+        text: "This saved run keeps the models of an earlier release, which lack later corrections.",
+        line: None,
+        near: true,
+    })
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
 //! The differences of brokers, consumers, queues and external APIs from their products.
 //!
 //! A row applies to the components with a preset, or with a default that is kinder than the product.
-//! A difference that a later version of the models has removed stays listed for the earlier versions.
 
-use super::{Component, Correction, Difference, Situation, entries};
+use super::{Component, Difference, Situation, entries};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
@@ -94,15 +93,6 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "queues",
-        applies: |queue| {
-            queue.has_preset("RabbitMq") && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[],
-        product: "RabbitMQ",
-        text: "RabbitMQ closes a paused worker's connection; here it stays open.",
-    },
-    Difference {
-        section: "queues",
         applies: is_on_rabbitmq,
         near: &[Situation::Redelivered],
         product: "RabbitMQ",
@@ -114,15 +104,6 @@ pub(super) const DIFFERENCES: &[Difference] = &[
         near: &[Situation::Restarted],
         product: "Jobs in Redis",
         text: "Redis restarts from its last snapshot, and loses later jobs.",
-    },
-    Difference {
-        section: "queues",
-        applies: |queue| {
-            queue.has_preset("Celery") && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[Situation::Delayed],
-        product: "Jobs in Redis",
-        text: "Celery keeps a delayed task in a worker, so it can run twice.",
     },
     Difference {
         section: "queues",
@@ -161,9 +142,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "queues",
-        applies: |queue| {
-            loses_killed_task(queue) && queue.has_correction(Correction::QueueProducts)
-        },
+        applies: loses_killed_task,
         near: &[Situation::WorkerCrashed, Situation::Expired],
         product: "Celery",
         text: "Celery loses a task if only its process is killed (`disk: KeepCache`).",
@@ -177,152 +156,19 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "queues",
-        applies: |queue| {
-            queue.has_preset("Sidekiq") && queue.has_correction(Correction::QueueProducts)
-        },
+        applies: |queue| queue.has_preset("Sidekiq"),
         near: &[Situation::Delayed, Situation::BackedOff],
         product: "Sidekiq",
         text: "Sidekiq first polls for due jobs 10 to 15 s after a worker starts.",
     },
     Difference {
-        section: "queues",
-        applies: |queue| {
-            loses_killed_task(queue) && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[Situation::WorkerCrashed, Situation::Expired],
-        product: "Celery",
-        text: "Celery acknowledges, and so loses, a task whose process is killed.",
-    },
-    Difference {
-        section: "queues",
-        applies: |queue| {
-            queue.has_preset("Celery") && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[Situation::Expired],
-        product: "Celery",
-        text: "Celery looks for overdue tasks only every 100 s.",
-    },
-    Difference {
-        section: "queues",
-        applies: |queue| {
-            queue.has_preset("Celery") && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[Situation::WorkerStopped],
-        product: "Celery",
-        text: "Celery returns reserved tasks only after the running ones have ended.",
-    },
-    Difference {
-        section: "queues",
-        applies: |queue| {
-            queue.has_preset("Sidekiq") && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[Situation::WorkerStopped],
-        product: "Sidekiq",
-        text: "Sidekiq interrupts and requeues a job 25 s after it is told to stop.",
-    },
-    Difference {
-        section: "queues",
-        applies: |queue| {
-            queue.has_preset("Sidekiq") && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[Situation::Delayed],
-        product: "Sidekiq",
-        text: "Sidekiq polls for due jobs, so they start some seconds late.",
-    },
-    Difference {
-        section: "queues",
-        applies: |queue| {
-            queue.has_preset("RabbitMq") && !queue.has_correction(Correction::QueueProducts)
-        },
-        near: &[Situation::WorkerStopped],
-        product: "RabbitMQ",
-        text: "RabbitMQ counts the jobs that a stopping worker returns as delivered.",
-    },
-    Difference {
-        section: "services",
-        applies: |service| {
-            service.field("consumer").is_some_and(Component::any_preset)
-                && !service.has_correction(Correction::KafkaConsumerDefaults)
-        },
-        near: &[Situation::Restarted],
-        product: "Kafka consumer",
-        text: "A restarted Kafka consumer waits until its old session has ended.",
-    },
-    Difference {
-        section: "services",
-        applies: |service| {
-            service.field("consumer").is_some_and(Component::any_preset)
-                && !service.has_correction(Correction::KafkaConsumerDefaults)
-        },
-        near: &[Situation::Rebalanced],
-        product: "Kafka consumer",
-        text: "Kafka's clients commit before a rebalance (`on_revocation: Finish`).",
-    },
-    Difference {
         section: "externals",
-        applies: |external| {
-            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
-        },
-        near: &[Situation::KeyReused],
-        product: "Stripe",
-        text: "Stripe answers 409 while a call with the same key is running.",
-    },
-    Difference {
-        section: "externals",
-        applies: |external| {
-            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
-        },
-        near: &[Situation::Undone],
-        product: "Stripe",
-        text: "Stripe refuses a second refund, and one without a charge.",
-    },
-    Difference {
-        section: "externals",
-        applies: |external| {
-            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
-        },
-        near: &[Situation::TimedOut],
-        product: "Stripe",
-        text: "Stripe's clients give each call a key, and repeat it in retries.",
-    },
-    Difference {
-        section: "externals",
-        applies: |external| {
-            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
-        },
-        near: &[],
-        product: "Stripe",
-        text: "Stripe can send two events with different ids for one change.",
-    },
-    Difference {
-        section: "externals",
-        applies: |external| {
-            external.any_preset() && external.has_correction(Correction::StripeBehaviour)
-        },
+        applies: |external| external.any_preset(),
         near: &[Situation::GeneratedKeyReused],
         product: "Stripe",
         text: "Stripe's SDK made a retry safe; your own retry could charge twice.",
     },
-    retransmission("externals"),
-    retransmission("services"),
-    retransmission("queues"),
-    retransmission("brokers"),
 ];
-
-/// The hint for a `Lose` fault that caused no retry, as only in version 3.
-const fn retransmission(section: &'static str) -> Difference {
-    Difference {
-        section,
-        applies: |component| {
-            component.has_correction(Correction::CallsOverTcp)
-                && !component.has_correction(Correction::FaultRulesAboveTcp)
-                && component.has_lose_fault()
-        },
-        near: &[Situation::Stalled],
-        product: "TCP",
-        text: "TCP resends what `Lose` drops; a long `Delay` provokes a retry.",
-    }
-}
 
 fn is_on_rabbitmq(queue: Component<'_>) -> bool {
     queue.has_preset("RabbitMq") || (queue.has_preset("Celery") && !is_celery_on_redis(queue))

@@ -1,9 +1,8 @@
 //! The differences of databases, connectors, caches and lease services from their products.
 //!
-//! A database is serial, has sessions in the built-in model, or is on a real server. A difference
-//! that a later version of the models has removed stays listed for the earlier versions.
+//! A database is serial, has sessions in the built-in model, or is on a real server.
 
-use super::{Component, Correction, Difference, Situation};
+use super::{Component, Difference, Situation};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
@@ -52,27 +51,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "databases",
-        applies: ignores_foreign_keys,
-        near: &[Situation::Matched],
-        product: "PostgreSQL",
-        text: "Foreign keys check nothing, lock nothing and cascade nothing.",
-    },
-    Difference {
-        section: "databases",
-        applies: |database| {
-            has_standbys(database)
-                && !database.has_correction(Correction::StandbyShowsWaitingCommits)
-        },
-        near: &[],
-        product: "PostgreSQL",
-        text: "A PostgreSQL standby can show a commit before its primary does.",
-    },
-    Difference {
-        section: "databases",
-        applies: |database| {
-            has_standbys(database)
-                && database.has_correction(Correction::StandbyShowsWaitingCommits)
-        },
+        applies: has_standbys,
         near: &[],
         product: "PostgreSQL",
         text: "A PostgreSQL standby can cancel a query that conflicts with replay.",
@@ -116,29 +95,14 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "databases",
-        applies: |database| {
-            is_on_server(database)
-                && database.has_correction(Correction::SeveralRowsNoted)
-                && has_routines(database)
-        },
+        applies: |database| is_on_server(database) && has_routines(database),
         near: &[Situation::Overlapped],
         product: "PostgreSQL server",
         text: "A routine runs as one step, so races inside one are missed.",
     },
     Difference {
         section: "databases",
-        applies: |database| {
-            is_on_server(database) && !database.has_correction(Correction::SeveralRowsNoted)
-        },
-        near: &[Situation::Overlapped],
-        product: "PostgreSQL server",
-        text: "One statement runs at a time, so races inside one are missed.",
-    },
-    Difference {
-        section: "databases",
-        applies: |database| {
-            is_on_server(database) && database.has_correction(Correction::SeveralRowsNoted)
-        },
+        applies: is_on_server,
         near: &[Situation::WroteSeveralRows],
         product: "PostgreSQL server",
         text: "A statement locks its rows at once; in PostgreSQL, two can interleave.",
@@ -149,15 +113,6 @@ pub(super) const DIFFERENCES: &[Difference] = &[
         near: &[Situation::Deadlocked],
         product: "PostgreSQL server",
         text: "The last transaction to wait is always the victim of a deadlock.",
-    },
-    Difference {
-        section: "databases",
-        applies: |database| {
-            is_on_server(database) && !database.has_correction(Correction::TimeoutsSetWhileRunning)
-        },
-        near: &[],
-        product: "PostgreSQL server",
-        text: "A timeout that a routine sets for itself never fires.",
     },
     Difference {
         section: "databases",
@@ -241,19 +196,7 @@ fn has_standbys(database: Component<'_>) -> bool {
 
 /// Returns whether the model always takes one alternative where PostgreSQL is free to choose.
 fn makes_kind_choices(database: Component<'_>) -> bool {
-    is_modelled_postgresql(database)
-        && (!database.has_correction(Correction::RandomChoices)
-            || database.has_variant("random_choices", "false"))
-}
-
-/// The schema of an earlier version keeps no foreign keys, so one in a file cannot be ruled out.
-fn ignores_foreign_keys(database: Component<'_>) -> bool {
-    let has_key = |schema: Component<'_>| {
-        schema.settings.text(&schema.plan.text).to_ascii_uppercase().contains("REFERENCES")
-    };
-    let may_have_keys =
-        database.is_set("schema_files") || database.field("schema").is_some_and(has_key);
-    may_have_keys && !database.has_correction(Correction::ForeignKeys) && !is_on_server(database)
+    is_modelled_postgresql(database) && database.has_variant("random_choices", "false")
 }
 
 fn lacks_pools(database: Component<'_>) -> bool {

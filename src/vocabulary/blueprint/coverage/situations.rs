@@ -4,7 +4,8 @@
 //!   a queue redelivers a job ──▶ Tally ──▶ Situations { "jobs": {Redelivered} } ──▶ `left out`
 //! ```
 //!
-//! A difference is printed only if a run reached one of its situations at that component.
+//! A difference is printed only if a run reached one of its situations at that component. A sweep's
+//! JSON lists all that were reached.
 
 use crate::engine::observe::tally::Tally;
 use serde::{Deserialize, Serialize};
