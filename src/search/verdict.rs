@@ -254,7 +254,8 @@ pub(crate) fn panicked_invariant(panic: &str) -> Option<&str> {
 
 /// Whether a panic came from a checker, including a failed re-verification of a counterexample.
 pub(crate) fn is_checker_panic(panic: &str) -> bool {
-    is_located_in(panic, &["src/checkers/"])
+    // Shards of 73b930af and earlier have the second path.
+    is_located_in(panic, &["src/checkers/", "src/trackers/"])
 }
 
 /// Whether a panic came from a file of this crate whose path starts with one of `prefixes`. A
