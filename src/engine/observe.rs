@@ -7,6 +7,7 @@ pub(crate) mod activity;
 pub(crate) mod changes;
 pub(crate) mod contention;
 pub mod counters;
+pub(crate) mod debug_syntax;
 pub(crate) mod differences;
 pub mod inspect;
 pub(super) mod observer;

@@ -11,8 +11,8 @@
 //! Limits: a value whose `Debug` text has another form than a derived one is compared as a whole.
 
 use super::{
-    inspect::split_top_level,
-    readable::{literal_length, readable},
+    debug_syntax::{split_entry, split_items},
+    readable::readable,
 };
 use std::{collections::BTreeMap, fmt};
 
@@ -166,25 +166,7 @@ impl<'a> Shape<'a> {
 
 fn items_between<'a>(text: &'a str, opening: &str, closing: &str) -> Option<Vec<&'a str>> {
     let body = text.strip_prefix(opening)?.strip_suffix(closing)?;
-    Some(if body.is_empty() { Vec::new() } else { split_top_level(body) })
-}
-
-/// Splits `key: value` at the first colon outside brackets and literals.
-fn split_entry(entry: &str) -> Option<(&str, &str)> {
-    let mut depth = 0_u32;
-    let mut at = 0;
-    while let Some(letter) = entry[at..].chars().next() {
-        match letter {
-            '(' | '[' | '{' => depth += 1,
-            ')' | ']' | '}' => depth = depth.saturating_sub(1),
-            ':' if depth == 0 && entry[at..].starts_with(": ") => {
-                return Some((&entry[..at], &entry[at + 2..]));
-            }
-            _ => {}
-        }
-        at += literal_length(&entry[at..]).unwrap_or(letter.len_utf8());
-    }
-    None
+    Some(if body.is_empty() { Vec::new() } else { split_items(body) })
 }
 
 fn key_of(entry: &str) -> &str {

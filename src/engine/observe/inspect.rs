@@ -14,7 +14,7 @@ use crate::{
     base::{debug_text::marked, ids::Lsn, order::Order as _, quantity::Offset},
     engine::{
         api::protocol::CircuitState,
-        observe::readable::{literal_length, readable},
+        observe::{debug_syntax::split_items, readable::readable},
         prelude::*,
         sim::node::{DOWN, FORCING, PAUSED, SERVING},
     },
@@ -329,29 +329,7 @@ fn debug_fields(text: &str) -> Vec<(String, String)> {
         Some((name, value)) => (name.to_owned(), value.to_owned()),
         None => (String::new(), part.to_owned()),
     };
-    split_top_level(body).into_iter().filter(|part| *part != "..").map(named).collect()
-}
-
-/// Splits at the commas outside brackets and string literals.
-pub(super) fn split_top_level(text: &str) -> Vec<&str> {
-    let mut parts = Vec::new();
-    let mut from = 0;
-    let mut depth = 0_u32;
-    let mut at = 0;
-    while let Some(ch) = text[at..].chars().next() {
-        match ch {
-            '(' | '[' | '{' => depth += 1,
-            ')' | ']' | '}' => depth = depth.saturating_sub(1),
-            ',' if depth == 0 => {
-                parts.push(text[from..at].trim());
-                from = at + 1;
-            }
-            _ => {}
-        }
-        at += literal_length(&text[at..]).unwrap_or(ch.len_utf8());
-    }
-    parts.push(text[from..].trim());
-    parts
+    split_items(body).into_iter().filter(|part| *part != "..").map(named).collect()
 }
 
 #[cfg(test)]

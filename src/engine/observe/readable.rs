@@ -8,6 +8,7 @@
 //! The input comes from [`marked`](crate::base::debug_text::marked). String literals and users' text
 //! are copied unchanged. Full recordings format every message, so the text is read in one pass.
 
+use super::debug_syntax::literal_length;
 use crate::base::debug_text::{NODE_MARK, VERBATIM_MARK};
 
 /// Labels whose `None` is shown, because it means a deletion.
@@ -75,27 +76,6 @@ fn split_node<'n, 't>(text: &'t str, nodes: &'n [String]) -> (&'n str, &'t str) 
     let rest = text.trim_start_matches(|char: char| char.is_ascii_digit());
     let index = text[..text.len() - rest.len()].parse().ok();
     (index.and_then(|index: usize| nodes.get(index)).map_or("none", String::as_str), rest)
-}
-
-/// Returns the length of the literal or the user's text that `text` starts with, if it does.
-pub(crate) fn literal_length(text: &str) -> Option<usize> {
-    let mut chars = text.char_indices();
-    let quote = chars.next()?.1;
-    if quote == '\'' {
-        return matches!(text.as_bytes(), [_, _, b'\'', ..]).then_some(3);
-    }
-    if quote != '"' && quote != VERBATIM_MARK {
-        return None;
-    }
-    while let Some((at, char)) = chars.next() {
-        if char == quote {
-            return Some(at + char.len_utf8());
-        }
-        if char == '\\' && quote == '"' {
-            chars.next();
-        }
-    }
-    Some(text.len())
 }
 
 fn is_in_name(char: char) -> bool {

@@ -14,7 +14,10 @@ use crate::{
     base::text::{plural::plural, sanitize::sanitize},
     engine::{
         api::card::Card,
-        observe::readable::{literal_length, readable},
+        observe::{
+            debug_syntax::{last_group, split_entry, split_items},
+            readable::readable,
+        },
     },
 };
 use serde::Serialize;
@@ -175,50 +178,8 @@ fn words(identifier: &str) -> String {
     words
 }
 
-/// Calls `visit` with the position of each character outside brackets and literals, and of each
-/// outermost bracket.
-fn visit_top_level(text: &str, visit: &mut dyn FnMut(usize, char)) {
-    let mut at = 0;
-    let mut depth = 0_u32;
-    while let Some(letter) = text[at..].chars().next() {
-        depth = depth.saturating_sub(u32::from(matches!(letter, ')' | ']' | '}')));
-        if depth == 0 {
-            visit(at, letter);
-        }
-        depth += u32::from(matches!(letter, '(' | '[' | '{'));
-        at += literal_length(&text[at..]).unwrap_or(letter.len_utf8());
-    }
-}
-
-/// Splits a text that ends in a closing bracket into its head, the opening bracket and the body.
-fn last_group(text: &str) -> Option<(&str, char, &str)> {
-    let mut opening = None;
-    let mut closing = None;
-    visit_top_level(text, &mut |at, letter| match letter {
-        '(' | '[' | '{' => opening = Some((at, letter)),
-        ')' | ']' | '}' => closing = Some(at),
-        _ => {}
-    });
-    let (start, bracket) = opening?;
-    let end = closing.filter(|end| end + 1 == text.len())?;
-    Some((&text[..start], bracket, text.get(start + 1..end)?))
-}
-
 /// Splits the body of a group into names, which may be empty, and values.
 fn items(body: &str) -> Vec<(&str, &str)> {
-    let mut items = Vec::new();
-    let mut name = None;
-    let mut from = 0;
-    visit_top_level(body, &mut |at, letter| {
-        if letter == ',' {
-            items.push((name.take().unwrap_or(""), body[from..at].trim()));
-            from = at + 1;
-        } else if name.is_none() && body[at..].starts_with(": ") {
-            name = Some(body[from..at].trim());
-            from = at + 1;
-        }
-    });
-    items.push((name.unwrap_or(""), body[from..].trim()));
-    items.retain(|(_, value)| !["", ".."].contains(value));
-    items
+    let items = split_items(body).into_iter().filter(|item| !["", ".."].contains(item));
+    items.map(|item| split_entry(item).unwrap_or(("", item))).collect()
 }
