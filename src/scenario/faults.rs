@@ -9,9 +9,9 @@
 //! Scenario and engine have separate types because files use node names, and the engine uses ids.
 
 use super::{
-    model::{DurationSpec, Fault, Group, TargetNode},
+    model::{DurationSpec, Fault},
     resolve::{Resolver, fixed},
-    selection::{NodeGroup, Side, Targets},
+    selection::{Group, NodeGroup, TargetNode},
 };
 use crate::{
     base::{quantity::Offset, time::serialize_as_text},
@@ -47,7 +47,7 @@ pub enum FaultSpec {
     /// arrival loses the message.
     Crash {
         /// The node to crash.
-        node: TargetNode as Targets,
+        node: TargetNode,
         /// How long the node stays down.
         down: DurationSpec,
         /// Whether the crash may interrupt a handler.
@@ -73,7 +73,7 @@ pub enum FaultSpec {
     /// the final fault-free period (`quiet_tail`) repairs resumes, even with `for: "forever"`.
     Pause {
         /// The node to pause.
-        node: TargetNode as Targets,
+        node: TargetNode,
         /// The duration of the pause.
         r#for: DurationSpec,
     },
@@ -81,7 +81,7 @@ pub enum FaultSpec {
     /// before which the fault is injected.
     Slow {
         /// The node to slow down.
-        node: TargetNode as Targets,
+        node: TargetNode,
         /// The minimum duration of each handler.
         #[serde(serialize_with = "serialize_as_text")]
         service: Duration,
@@ -93,7 +93,7 @@ pub enum FaultSpec {
     /// sync. Only shared syncs, such as a group commit, do not block it.
     StallDisk {
         /// The node whose disk stalls.
-        node: TargetNode as Targets,
+        node: TargetNode,
         /// The duration of the stall.
         r#for: DurationSpec,
     },
@@ -106,7 +106,7 @@ pub enum FaultSpec {
     /// logs; the others affect only raw files.
     BadDisk {
         /// The node whose disk misbehaves.
-        node: TargetNode as Targets,
+        node: TargetNode,
         /// The kind of disk fault.
         how: DiskFault,
         /// The duration of `Lies`, `Full` or `Slow`.
@@ -121,7 +121,7 @@ pub enum FaultSpec {
     /// reading them.
     FailForce {
         /// The node whose sync fails.
-        node: TargetNode as Targets,
+        node: TargetNode,
         /// How long the node stays down.
         down: DurationSpec,
         /// The number of unsynced log records that survive; random by default.
@@ -143,7 +143,7 @@ pub enum FaultSpec {
     /// the repaired nodes (the core), even with `for: "forever"`. Other nodes stay partitioned.
     Cut {
         /// The sides of the partition.
-        groups: Vec<Group> as Vec<Side>,
+        groups: Vec<Group>,
         /// The duration of the partition.
         r#for: DurationSpec,
         /// Whether messages that arrive during the partition are dropped or buffered.
@@ -155,9 +155,9 @@ pub enum FaultSpec {
     /// partition heals between the repaired nodes (the core). Other nodes stay partitioned.
     CutOneWay {
         /// The senders.
-        from: Group as Side,
+        from: Group,
         /// The receivers.
-        to: Group as Side,
+        to: Group,
         /// The duration of the partition.
         r#for: DurationSpec,
         /// Whether messages that arrive during the partition are dropped or buffered.
@@ -167,8 +167,10 @@ pub enum FaultSpec {
     /// A link is slow: its messages take `factor` times as long.
     SlowLink {
         /// The senders.
+        #[serde(deserialize_with = "Group::of_nodes")]
         from: Group as NodeGroup,
         /// The receivers.
+        #[serde(deserialize_with = "Group::of_nodes")]
         to: Group as NodeGroup,
         /// The latency multiplier.
         factor: u32,
@@ -179,7 +181,7 @@ pub enum FaultSpec {
     /// be set below zero, all clocks of the run start that many seconds later.
     JumpClock {
         /// The node whose clock jumps.
-        node: TargetNode as Targets,
+        node: TargetNode,
         /// The signed size of the jump.
         by: Offset,
     },
@@ -202,7 +204,7 @@ pub enum FaultSpec {
 }
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -396,7 +398,7 @@ impl Fault {
         match self.r#do.clone().parts().target? {
             TargetNode::Node(name) => Some(name.clone()),
             TargetNode::Actor => self.when.node().cloned(),
-            TargetNode::AnyOf(_) | TargetNode::Any => None,
+            _ => None,
         }
     }
 }
@@ -407,6 +409,7 @@ fn describe_group(group: &Group) -> String {
         Group::Role(role) => role.clone(),
         Group::Rest => "the rest".to_owned(),
         Group::Clients => "clients".to_owned(),
+        Group::Last(event) => format!("the last to log `{event}`"),
     }
 }
 

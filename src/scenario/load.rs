@@ -26,7 +26,7 @@ use super::{
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
     presets, request_fields,
     resolve::{ERRORS_MAX, Resolver, check_rule_count, compile},
-    rules_file, selection, server_faults,
+    rules_file, server_faults,
     supported_requests::unsupported_request_errors,
     value_help,
     version::ModelVersion,
@@ -38,7 +38,7 @@ use crate::{
         sampler::{Distribution, Sampler},
         settings::Described,
         text::{
-            decode::{NamedValue, decode_named},
+            decode::{NamedValue, decode_named, decode_parsed},
             diagnostic::Severity,
             plural::plural,
             source::PathError,
@@ -213,7 +213,7 @@ pub(super) fn errors_without_help(
 
 pub(super) fn decode_scenario(text: &str, root: &SyntaxNode) -> Result<Scenario, Vec<Diagnostic>> {
     let whole_text = crate::base::text::source::Span { start: 0, end: text.len() };
-    selection::decode_scenario(text, root, whole_text)
+    decode_parsed(text, root, whole_text)
 }
 
 /// Loads generated text, taking the requests and the script from `draft`.
@@ -235,7 +235,7 @@ pub(super) fn load_with_draft(
         errors: Vec::new(),
     };
     let empty_span = crate::base::text::source::Span { start: 0, end: 0 };
-    let scenario = selection::decode_scenario(text, root, empty_span);
+    let scenario = decode_parsed(text, root, empty_span);
     let scenario = loader.collect_errors(scenario);
     let mut plan = loader.plan(name, scenario).filter(|_| loader.errors.is_empty())?;
     accounting::after_loading(registry, &mut plan, root);
@@ -887,14 +887,14 @@ fn service(
     for (service, node) in scenario.service.iter().zip(list) {
         match compile(&service.time) {
             Ok(time) => {
-                services.extend(resolver.group(&service.nodes, node).into_iter().map(|node| {
-                    ServiceModel {
+                services.extend(resolver.group(&service.nodes.to_group(), node).into_iter().map(
+                    |node| ServiceModel {
                         node,
                         time: time.clone(),
                         queue_max: service.queue_max,
                         others: service.others,
-                    }
-                }));
+                    },
+                ));
             }
             Err(reason) => resolver.error(Code::InconsistentLaw, node.anchor(), reason),
         }

@@ -55,7 +55,7 @@ mod invariants;
 
 pub mod run;
 pub(crate) mod schema_files;
-pub(crate) mod selection;
+pub mod selection;
 mod server_faults;
 pub(crate) mod slicing;
 

@@ -13,7 +13,9 @@
 pub use super::faults::FaultSpec;
 
 use super::{
-    chaos, crash_images, guard,
+    chaos, crash_images,
+    faults::is_default,
+    guard,
     script::ScriptText,
     selection::{NodeGroup, Occurrences},
 };
@@ -130,8 +132,7 @@ fn stated<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Opt
 }
 
 impl Scenario {
-    /// Decodes a file without resolving its names. Returns `None` if it has an error. A field that
-    /// selects several nodes or occurrences gets a stand-in: see `selection`.
+    /// Decodes a file without resolving its names. Returns `None` if it has an error.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         super::load::decode_scenario(text, &SyntaxTree::parse(text).ok()?.root).ok()
     }
@@ -262,9 +263,11 @@ crate::settings! {
     #[serde(rename = "OneLink")]
     pub struct LinkOverride {
         /// The senders; all nodes if omitted.
-        pub from: String as NodeGroup,
+        #[serde(default)]
+        pub from: NodeGroup,
         /// The receivers; all nodes if omitted.
-        pub to: String as NodeGroup,
+        #[serde(default)]
+        pub to: NodeGroup,
         /// The latency of this link; the network's by default.
         #[serde(default)]
         pub latency: Option<Distribution>,
@@ -332,7 +335,7 @@ crate::settings! {
     #[serde(deny_unknown_fields)]
     pub struct Service {
         /// The nodes that these settings apply to.
-        pub nodes: Group as NodeGroup,
+        pub nodes: NodeGroup,
         /// How long a node takes to handle one event.
         pub time: Distribution,
         /// The maximum number of queued messages and requests; further ones are dropped.
@@ -422,10 +425,10 @@ pub enum TriggerSpec {
         label: Option<String>,
         /// Matches only messages from these nodes.
         #[serde(default)]
-        from: Option<String> as Option<NodeGroup>,
+        from: Option<NodeGroup>,
         /// Matches only messages to these nodes.
         #[serde(default)]
-        to: Option<String> as Option<NodeGroup>,
+        to: Option<NodeGroup>,
     },
     /// when: EachForce(chance: "1%"): at each sync of a log or a file, of any node or of `nodes`, with
     /// this probability. For disk faults, and for a `Crash`, which interrupts the sync.
@@ -435,7 +438,7 @@ pub enum TriggerSpec {
         chance: Probability,
         /// Only at these nodes.
         #[serde(default)]
-        nodes: Option<Group> as Option<NodeGroup>,
+        nodes: Option<NodeGroup>,
     },
     /// when: EachEffect(chance: "1%"): at each effect (such as a send or a log write) of each event
     /// handler, with this probability. For crashes.
@@ -445,7 +448,7 @@ pub enum TriggerSpec {
         chance: Probability,
         /// Only at these nodes.
         #[serde(default)]
-        nodes: Option<Group> as Option<NodeGroup>,
+        nodes: Option<NodeGroup>,
     },
     /// when: Before(event: Step("ForceDecision"), nth: 1): just before the nth matching event. An
     /// event is a Step, Send, Deliver, Force or Timer with a name, a Boot, or a Request; `node`,
@@ -455,15 +458,15 @@ pub enum TriggerSpec {
         /// The kind of event to match.
         event: Event,
         /// The occurrences to match, counted from 1 over the run: `3`, `First(3)` or `[1, 3]`.
-        #[serde(default = "first", skip_serializing_if = "is_first")]
-        nth: u32 as Occurrences,
+        #[serde(default, skip_serializing_if = "is_default")]
+        nth: Occurrences,
         /// Only at this node (the sender of a send, the receiver of an arrival). Each of several nodes
         /// counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String> as Option<NodeGroup>,
+        node: Option<NodeGroup>,
         /// Only messages to or from this peer. Each of several peers counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        peer: Option<String> as Option<NodeGroup>,
+        peer: Option<NodeGroup>,
         /// Only events with this topic, such as a transaction number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<u32>,
@@ -474,15 +477,15 @@ pub enum TriggerSpec {
         /// The kind of event to match.
         event: Event,
         /// The occurrences to match, counted from 1 over the run: `3`, `First(3)` or `[1, 3]`.
-        #[serde(default = "first", skip_serializing_if = "is_first")]
-        nth: u32 as Occurrences,
+        #[serde(default, skip_serializing_if = "is_default")]
+        nth: Occurrences,
         /// Only at this node (the sender of a send, the receiver of an arrival). Each of several nodes
         /// counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String> as Option<NodeGroup>,
+        node: Option<NodeGroup>,
         /// Only messages to or from this peer. Each of several peers counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        peer: Option<String> as Option<NodeGroup>,
+        peer: Option<NodeGroup>,
         /// Only events with this topic, such as a transaction number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<u32>,
@@ -496,15 +499,15 @@ pub enum TriggerSpec {
         /// fewer crashes at its end.
         effects: u32,
         /// The occurrences to match, counted from 1 over the run: `3`, `First(3)` or `[1, 3]`.
-        #[serde(default = "first", skip_serializing_if = "is_first")]
-        nth: u32 as Occurrences,
+        #[serde(default, skip_serializing_if = "is_default")]
+        nth: Occurrences,
         /// Only at this node (the sender of a send, the receiver of an arrival). Each of several nodes
         /// counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String> as Option<NodeGroup>,
+        node: Option<NodeGroup>,
         /// Only messages to or from this peer. Each of several peers counts its own occurrences.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        peer: Option<String> as Option<NodeGroup>,
+        peer: Option<NodeGroup>,
         /// Only events with this topic, such as a transaction number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<u32>,
@@ -513,24 +516,15 @@ pub enum TriggerSpec {
 }
 
 impl TriggerSpec {
-    /// Returns the node that an event trigger is restricted to.
+    /// Returns the one node that an event trigger is restricted to.
     pub(crate) fn node(&self) -> Option<&String> {
         match self {
             Self::Before { node, .. } | Self::After { node, .. } | Self::Inside { node, .. } => {
-                node.as_ref()
+                node.as_ref()?.single()
             }
             _ => None,
         }
     }
-}
-
-fn first() -> u32 {
-    1
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-fn is_first(nth: &u32) -> bool {
-    *nth == 1
 }
 
 crate::settings! {
@@ -552,35 +546,6 @@ crate::settings! {
         Boot,
         /// A client request is handled.
         Request,
-    }
-
-    /// The target node of a fault.
-    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-    #[serde(deny_unknown_fields)]
-    #[serde(rename = "Who")]
-    pub enum TargetNode {
-        /// The node at which the trigger fired.
-        Actor,
-        /// The node with this name.
-        Node(String),
-        /// A random node with this role.
-        AnyOf(String),
-        /// A random node.
-        Any,
-    }
-
-    /// A set of nodes, or all clients.
-    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-    #[serde(deny_unknown_fields)]
-    pub enum Group {
-        /// The nodes with these names.
-        Nodes(Vec<String>),
-        /// All nodes with this role.
-        Role(String),
-        /// All nodes that are in no other group.
-        Rest,
-        /// All clients. Valid only in network partitions (`Cut` and `CutOneWay`).
-        Clients,
     }
 }
 

@@ -11,8 +11,8 @@
 //! the rule uses one name twice with different meanings.
 
 use super::{
-    model::{self, DurationSpec, Event, Fault, Group, TargetNode, TriggerSpec},
-    selection::EXPANSION_MAX,
+    model::{self, DurationSpec, Event, Fault, TriggerSpec},
+    selection::{Candidates, EXPANSION_MAX, Group, NodeGroup, TargetNode},
 };
 use crate::{
     base::{
@@ -60,7 +60,7 @@ impl Resolver<'_> {
         let mut room = EXPANSION_MAX.min(RULES_MAX.saturating_sub(faults.len()));
         for (fault, node) in faults.iter().zip(nodes) {
             let rule = self.rule(fault, node);
-            let parts = self.expand(rule, node, room);
+            let parts = self.expand(fault, rule, node, room);
             if 1 < parts.len() {
                 room -= parts.len();
             }
@@ -95,6 +95,7 @@ impl Resolver<'_> {
         FaultRule { id: fault.id.clone(), when, what: action }
     }
 
+    /// Resolves a trigger for its first occurrence. `expand` sets the selected ones.
     fn trigger(&mut self, when: &TriggerSpec, node: &SyntaxNode) -> Engine {
         match when {
             TriggerSpec::At(at) => {
@@ -130,37 +131,38 @@ impl Resolver<'_> {
                 let pattern = EventFilter {
                     watch: TriggerEvent::Send,
                     label,
-                    nodes: self.optional_node(from.as_ref(), node),
-                    peers: self.optional_node(to.as_ref(), node),
+                    nodes: self.watched_nodes(from.as_ref(), node),
+                    peers: self.watched_nodes(to.as_ref(), node),
                     topic: None,
                 };
                 Engine::EachMessage { chance: *chance, pattern }
             }
             TriggerSpec::EachForce { chance, nodes } => {
                 self.check_chance(*chance, node);
-                let nodes = nodes.as_ref().map_or_else(Vec::new, |group| self.group(group, node));
+                let nodes = nodes
+                    .as_ref()
+                    .map_or_else(Vec::new, |group| self.group(&group.to_group(), node));
                 Engine::EachForce { chance: *chance, nodes }
             }
             TriggerSpec::EachEffect { chance, nodes } => {
                 self.check_chance(*chance, node);
-                let nodes = nodes.as_ref().map_or_else(Vec::new, |group| self.group(group, node));
+                let nodes = nodes
+                    .as_ref()
+                    .map_or_else(Vec::new, |group| self.group(&group.to_group(), node));
                 Engine::EachEffect { chance: *chance, nodes }
             }
-            TriggerSpec::Before { event, nth, node: at, peer, topic } => {
-                self.check_nth(*nth, node);
+            TriggerSpec::Before { event, node: at, peer, topic, .. } => {
                 let pattern = self.pattern(event, at.as_ref(), peer.as_ref(), *topic, node);
-                Engine::Before(pattern, *nth)
+                Engine::Before(pattern, 1)
             }
-            TriggerSpec::After { event, nth, node: at, peer, topic } => {
-                self.check_nth(*nth, node);
+            TriggerSpec::After { event, node: at, peer, topic, .. } => {
                 let pattern = self.pattern(event, at.as_ref(), peer.as_ref(), *topic, node);
-                Engine::After(pattern, *nth)
+                Engine::After(pattern, 1)
             }
-            TriggerSpec::Inside { event, effects, nth, node: at, peer, topic } => {
-                self.check_nth(*nth, node);
+            TriggerSpec::Inside { event, effects, node: at, peer, topic, .. } => {
                 let pattern = self.pattern(event, at.as_ref(), peer.as_ref(), *topic, node);
                 self.check_has_handler(&pattern, node);
-                Engine::Inside(pattern, *nth, *effects)
+                Engine::Inside(pattern, 1, *effects)
             }
         }
     }
@@ -186,8 +188,8 @@ impl Resolver<'_> {
     fn pattern(
         &mut self,
         event: &Event,
-        at: Option<&String>,
-        peer: Option<&String>,
+        at: Option<&NodeGroup>,
+        peer: Option<&NodeGroup>,
         topic: Option<u32>,
         node: &SyntaxNode,
     ) -> EventFilter {
@@ -209,8 +211,8 @@ impl Resolver<'_> {
             Event::Boot => (TriggerEvent::Boot, None),
             Event::Request => (TriggerEvent::Request, None),
         };
-        let nodes = self.optional_node(at, node);
-        let peers = self.optional_node(peer, node);
+        let nodes = self.watched_nodes(at, node);
+        let peers = self.watched_nodes(peer, node);
         let topic = topic.map(u64::from);
         EventFilter { watch, label, nodes, peers, topic }
     }
@@ -273,7 +275,7 @@ impl Resolver<'_> {
                     .suggest(name, "nodes", names);
             self.errors.push(match self.catalog.nodes_of(name) {
                 Some(nodes) => diagnostic.help(self.role_help(name, &nodes)),
-                None if matches!(name, "All" | "Any") && self.takes_all(name, node) => {
+                None if self.is_quoted_selection(name, node) => {
                     let unquoted = Fix::write(diagnostic.span, name);
                     diagnostic.offer(Offer::new("write it without quotes: ", [unquoted]))
                 }
@@ -283,11 +285,22 @@ impl Resolver<'_> {
         found
     }
 
-    /// Returns whether a name is the whole value of a field that also takes `All` and `Any`.
-    fn takes_all(&self, name: &str, node: &SyntaxNode) -> bool {
-        let mut values =
-            ["node", "peer", "from", "to"].into_iter().filter_map(|it| node.field(self.text, it));
-        values.any(|value| value.string(self.text) == Some(name))
+    /// Returns whether a name is a selection such as `All`, and stands where one may.
+    fn is_quoted_selection(&self, name: &str, node: &SyntaxNode) -> bool {
+        let text = self.text;
+        let is_side = node.string(text).is_some() || node.name(text) == Some("CutOneWay");
+        let is_target = node.field(text, "node").is_some() && node.field(text, "event").is_none();
+        let is_allowed = match name {
+            "All" => true,
+            "Any" => !is_side,
+            "Actor" => is_target,
+            "Rest" => !is_target,
+            "Clients" => is_side,
+            _ => false,
+        };
+        let fields = ["node", "nodes", "peer", "from", "to"].map(|it| node.field(text, it));
+        let mut values = fields.into_iter().flatten().chain([node]);
+        is_allowed && values.any(|value| value.string(text) == Some(name))
     }
 
     /// Returns the help text for a role name used where a node name is required.
@@ -314,8 +327,12 @@ impl Resolver<'_> {
         found.unwrap_or_default()
     }
 
-    fn optional_node(&mut self, name: Option<&String>, node: &SyntaxNode) -> Vec<NodeId> {
-        name.and_then(|name| self.node(name, node)).into_iter().collect()
+    /// Returns the nodes that a trigger tells apart; none if it matches whichever node.
+    fn watched_nodes(&mut self, group: Option<&NodeGroup>, node: &SyntaxNode) -> Vec<NodeId> {
+        match group {
+            None | Some(NodeGroup::Any) => Vec::new(),
+            Some(group) => self.node_group(group, node),
+        }
     }
 
     /// Resolves a group of nodes for a fault other than a partition; `Rest` then means all nodes.
@@ -324,6 +341,8 @@ impl Resolver<'_> {
             Group::Nodes(names) => names.iter().filter_map(|name| self.node(name, node)).collect(),
             Group::Role(role) => self.role(role, node),
             Group::Rest => (0..self.catalog.nodes.len() as u16).map(NodeId).collect(),
+            // The engine adds the node when the rule fires.
+            Group::Last(_) => Vec::new(),
             Group::Clients => {
                 let message = "only nodes are allowed here, not clients";
                 self.error(Code::UnknownNode, node.anchor(), message);
@@ -370,17 +389,21 @@ impl Resolver<'_> {
         group_of
     }
 
+    /// Resolves a fault's `node` to all nodes that it may affect.
     pub(super) fn target(&mut self, target: &TargetNode, node: &SyntaxNode) -> FaultTarget {
-        match target {
-            TargetNode::Actor => FaultTarget::Actor,
-            TargetNode::Node(name) => {
-                FaultTarget::OneOf(self.node(name, node).into_iter().collect())
+        FaultTarget::OneOf(match target {
+            TargetNode::Actor => return FaultTarget::Actor,
+            TargetNode::Node(name) => self.node(name, node).into_iter().collect(),
+            TargetNode::Nodes(names) | TargetNode::AnyOf(Candidates::Nodes(names)) => {
+                self.listed_nodes(names, node)
             }
-            TargetNode::AnyOf(role) => FaultTarget::OneOf(self.role(role, node)),
-            TargetNode::Any => {
-                FaultTarget::OneOf((0..self.catalog.nodes.len() as u16).map(NodeId).collect())
+            TargetNode::Role(role) | TargetNode::AnyOf(Candidates::Role(role)) => {
+                self.role(role, node)
             }
-        }
+            TargetNode::All | TargetNode::Any | TargetNode::Last(_) => {
+                self.group(&Group::Rest, node)
+            }
+        })
     }
 
     /// Resolves the duration in a field of a fault.

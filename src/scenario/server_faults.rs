@@ -2,11 +2,7 @@
 //!
 //! A crash of the database's node ends its sessions, and keeps what has committed.
 
-use super::{
-    chaos,
-    faults::FaultSpec,
-    model::{Fault, TargetNode},
-};
+use super::{chaos, faults::FaultSpec, model::Fault, selection::TargetNode};
 use crate::{engine::faults::CrashMode, scenario::prelude::*};
 
 /// The settings of `chaos` that draw such faults.
@@ -67,7 +63,6 @@ fn may_be_server(target: &TargetNode, catalog: &Catalog) -> bool {
         catalog.tables().iter().filter(|it| it.server().is_some()).map(|it| it.database);
     match target {
         TargetNode::Node(name) => databases.any(|database| *name == format!("{database}1")),
-        TargetNode::AnyOf(role) => databases.any(|database| role == database.as_str()),
-        TargetNode::Actor | TargetNode::Any => true,
+        _ => target.role().is_none_or(|role| databases.any(|database| role == database.as_str())),
     }
 }

@@ -430,9 +430,10 @@ mod tests {
         base::text::source::EditedText,
         scenario::{
             load::load,
-            model::{DurationSpec, Event, FaultSpec, TargetNode, TriggerSpec},
+            model::{DurationSpec, Event, FaultSpec, TriggerSpec},
             registry::Registry,
             script::{DeliverySpec, MessageLine},
+            selection::{NodeGroup, Occurrences, TargetNode},
         },
     };
 
@@ -451,7 +452,7 @@ mod tests {
             },
         };
         let event = Event::Deliver("Yes".to_owned());
-        let node = Some("c".to_owned());
+        let node = Some(NodeGroup::Node("c".to_owned()));
         let peer = None;
         let topic = None;
         Draft {
@@ -470,7 +471,14 @@ mod tests {
             operations: vec![request(millis(0), 4), request(millis(7), 9)],
             faults: vec![Fault {
                 id: "window".to_owned(),
-                when: TriggerSpec::Inside { event, effects: 1, nth: 2, node, peer, topic },
+                when: TriggerSpec::Inside {
+                    event,
+                    effects: 1,
+                    nth: Occurrences::Exactly(2),
+                    node,
+                    peer,
+                    topic,
+                },
                 r#do: FaultSpec::Crash {
                     node: TargetNode::Actor,
                     down: DurationSpec::Between(millis(20), millis(20)),

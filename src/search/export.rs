@@ -461,12 +461,11 @@ impl<'a> Exporter<'a> {
         self.crash(node, CrashPoint::Boundary, action);
         let fault = self.draft.faults.last_mut().expect("a fault was just added");
         let FaultSpec::Crash { node: TargetNode::Node(name), .. } = &fault.r#do else { return };
-        let name = name.clone();
-        let nth = before as u32 + 1;
+        let node = Some(NodeGroup::Node(name.clone()));
+        let nth = Occurrences::Exactly(before as u32 + 1);
         let peer = None;
         let topic = None;
-        fault.when =
-            TriggerSpec::Inside { event: Event::Boot, effects, nth, node: Some(name), peer, topic };
+        fault.when = TriggerSpec::Inside { event: Event::Boot, effects, nth, node, peer, topic };
         if let FaultSpec::Crash { node, .. } = &mut fault.r#do {
             *node = TargetNode::Actor;
         }

@@ -355,8 +355,9 @@ impl ScriptedScenarioBuilder<'_> {
     /// Converts a fault rule's trigger back to scenario syntax.
     fn rule_trigger(&self, injection: &Injection) -> TriggerSpec {
         // A chaos rule fires at every nth event, and `strike` counts its earlier attempts.
-        let at = |nth: &u32| nth * (injection.strike as u32 + 1);
-        let names = |nodes: &[NodeId]| nodes.first().map(|&node| self.node_name(node));
+        let at = |nth: &u32| Occurrences::Exactly(nth * (injection.strike as u32 + 1));
+        let names =
+            |nodes: &[NodeId]| nodes.first().map(|&node| NodeGroup::Node(self.node_name(node)));
         let parts = |pattern: &EventFilter| {
             let topic = pattern.topic.and_then(|topic| u32::try_from(topic).ok());
             (self.trigger_event(pattern), names(&pattern.nodes), names(&pattern.peers), topic)
@@ -402,7 +403,7 @@ pub(super) fn use_actor_as_target(action: &mut FaultSpec, when: &TriggerSpec) {
     };
     let Some(target) = action.parts().target else { return };
     let is_actor = match (&*target, at) {
-        (TargetNode::Node(name), Some(at)) => name == at,
+        (TargetNode::Node(name), Some(NodeGroup::Node(at))) => name == at,
         _ => matches!(when, TriggerSpec::Inside { .. }),
     };
     if is_actor {
@@ -416,13 +417,13 @@ pub(super) fn use_actor_as_target(action: &mut FaultSpec, when: &TriggerSpec) {
 /// The trigger fields that select one event among those of the same kind.
 #[derive(Debug)]
 pub(super) struct EventSelector {
-    pub(super) node: Option<String>,
+    pub(super) node: Option<NodeGroup>,
     /// The sender, if needed to disambiguate.
-    pub(super) peer: Option<String>,
+    pub(super) peer: Option<NodeGroup>,
     /// The transaction, operation or key id that the message concerns, if any.
     pub(super) topic: Option<u32>,
     /// The occurrence among matching events, counted from 1.
-    pub(super) nth: u32,
+    pub(super) nth: Occurrences,
 }
 
 impl EventSelector {
@@ -443,10 +444,10 @@ impl EventSelector {
                 && (own_topic.is_none() || topic(run, other) == own_topic)
         };
         Self {
-            node: Some(run.catalog.endpoint(entry.who)),
-            peer: needs_peer.then(|| run.catalog.endpoint(entry.peer)),
+            node: Some(NodeGroup::Node(run.catalog.endpoint(entry.who))),
+            peer: needs_peer.then(|| NodeGroup::Node(run.catalog.endpoint(entry.peer))),
             topic: own_topic,
-            nth: run.entries.iter().filter(is_match).count() as u32,
+            nth: Occurrences::Exactly(run.entries.iter().filter(is_match).count() as u32),
         }
     }
 }

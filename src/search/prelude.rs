@@ -20,11 +20,12 @@ pub(super) use crate::{
         observe::trace::{Recording, TraceEntry, TraceKind},
     },
     scenario::{
-        model::{DurationSpec, Fault, FaultSpec, TargetNode, TriggerSpec},
+        model::{DurationSpec, Fault, FaultSpec, TriggerSpec},
         plan::Plan,
         registry::Registry,
         run::Run,
         script::{DeliverySpec, MessageLine, ScriptText},
+        selection::{NodeGroup, Occurrences, TargetNode},
         write::Draft,
     },
     search::{fingerprint::Fingerprint, sweep::SweepHeader, sweep_stats::SweepStats},

@@ -173,6 +173,16 @@ fn a_random_trigger_strikes_all_listed_nodes_at_one_time_or_none_of_them() {
 }
 
 #[test]
+fn an_occurrence_can_be_any_spelling_of_a_number() {
+    let lose = |nth| {
+        hashes(&faults(&[format!(r#"when: Before(event: Send("Decide"), nth: {nth}), do: Lose"#)]))
+    };
+    for nth in ["+2", "0x2", "Exactly(2)"] {
+        assert_eq!(lose(nth), lose("2"), "{nth}");
+    }
+}
+
+#[test]
 fn any_of_a_list_draws_one_node_for_each_occurrence() {
     let rule = r#"when: Before(event: Request, nth: First(12)),
                   do: Crash(node: AnyOf(["r2", "r4"]), down: "1us")"#;

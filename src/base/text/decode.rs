@@ -35,8 +35,6 @@ use super::diagnostic::{Code, Diagnostic};
 use super::source::{Span, SyntaxNode, SyntaxTree};
 use super::suggestion::{Fix, Offer};
 
-pub(crate) use recovery::Omissions;
-
 /// Deserializes the value at `span`.
 ///
 /// # Errors
@@ -163,36 +161,11 @@ pub(crate) fn decode_parsed<T: DeserializeOwned>(
     root: &SyntaxNode,
     part: Span,
 ) -> Result<T, Vec<Diagnostic>> {
-    decode_omitting(text, root, part, &Omissions::default())
-}
-
-/// Like [`decode_parsed`], but the omitted parts get placeholders.
-pub(crate) fn decode_omitting<T: DeserializeOwned>(
-    text: &str,
-    root: &SyntaxNode,
-    part: Span,
-    omissions: &Omissions,
-) -> Result<T, Vec<Diagnostic>> {
     let mut value = None;
-    check(text, root, part, omissions, &mut |reader| {
+    check(text, root, part, &mut |reader| {
         value = Some(reader.read(PhantomData::<T>)?);
         Ok(())
     })?;
-    Ok(value.expect("a successful read stores the value"))
-}
-
-/// Deserializes the value of one field, whose name the errors state. It does not check the grammar.
-pub(crate) fn decode_field<T: DeserializeOwned>(
-    text: &str,
-    field: &str,
-    node: &SyntaxNode,
-) -> Result<T, Vec<Diagnostic>> {
-    let mut value = None;
-    let read = recovery::read_with_recovery(text, node, &Omissions::default(), &mut |reader| {
-        value = Some(reader.child(reader.node, field, field).read(PhantomData::<T>)?);
-        Ok(())
-    });
-    read.map_err(|located| merge_diagnostics(text, node, located, None))?;
     Ok(value.expect("a successful read stores the value"))
 }
 
@@ -201,10 +174,9 @@ fn check(
     text: &str,
     root: &SyntaxNode,
     part: Span,
-    omissions: &Omissions,
     read: &mut recovery::ReadFn<'_>,
 ) -> Result<(), Vec<Diagnostic>> {
-    let result = recovery::read_with_recovery(text, root, omissions, read);
+    let result = recovery::read_with_recovery(text, root, read);
     match (result, ron_syntax_error(text, root, part)) {
         (Ok(()), None) => Ok(()),
         (Ok(()), diagnostic) => Err(merge_diagnostics(text, root, Vec::new(), diagnostic)),

@@ -26,11 +26,15 @@ pub(crate) fn implied_variant(
     variants: &[&str],
 ) -> Option<&'static str> {
     let candidates: &[&'static str] = match node.string(text) {
-        // `"Any"` is a variant in quotes by mistake, and not the name of a node.
+        // A node can have any name.
+        Some(_) if variants.contains(&"Node") && variants.contains(&"Nodes") => &["Node"],
+        // A variant in quotes is a mistake.
         Some(content) if variants.contains(&content) => &[],
         Some(_) if variants == ["Role", "Nodes"] => &["Role"],
         Some(_) => &["Fixed", "Node"],
         None if is_whole_number(text, node) => &["Exactly"],
+        // An occurrence can be any number that RON reads, such as `+2`.
+        None if node.kind == SyntaxKind::Scalar && variants.contains(&"First") => &["Exactly"],
         None if matches!(node.kind, SyntaxKind::List(_)) => &["Nodes", "Each"],
         None => &[],
     };

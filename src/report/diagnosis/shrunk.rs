@@ -15,6 +15,7 @@ use crate::{
     scenario::{
         model::TriggerSpec,
         plan::Plan,
+        selection::Occurrences,
         write::{Draft, DraftSize},
     },
     search::{
@@ -101,9 +102,9 @@ pub(crate) fn topics_note(shrunk: &ShrinkResult) -> Option<&'static str> {
     let counts_events = faults.iter().any(|fault| {
         matches!(
             fault.when,
-            TriggerSpec::Before { nth: 2.., topic: None, .. }
-                | TriggerSpec::After { nth: 2.., topic: None, .. }
-                | TriggerSpec::Inside { nth: 2.., topic: None, .. }
+            TriggerSpec::Before { nth: Occurrences::Exactly(2..), topic: None, .. }
+                | TriggerSpec::After { nth: Occurrences::Exactly(2..), topic: None, .. }
+                | TriggerSpec::Inside { nth: Occurrences::Exactly(2..), topic: None, .. }
         )
     });
     let would_help = 1 < operations.len() && (counts_messages || counts_events);

@@ -24,8 +24,9 @@ use crate::{
     scenario::{
         applicability::{immunity, may_have_raw_files},
         faults::FaultSpec,
-        model::{Clients, Fault, Group, Scenario, TargetNode, TriggerSpec},
+        model::{Clients, Fault, Scenario, TriggerSpec},
         prelude::*,
+        selection::{Group, TargetNode},
     },
 };
 
@@ -113,7 +114,7 @@ impl WarningCollector<'_> {
                     .map(|it| catalog.node(it))
                     .collect(),
                 Group::Rest => return,
-                Group::Clients => continue,
+                Group::Clients | Group::Last(_) => continue,
             };
             unlisted.retain(|name| !members.contains(name));
         }
@@ -156,7 +157,7 @@ impl WarningCollector<'_> {
                 let targets_actor = match node {
                     TargetNode::Actor => true,
                     TargetNode::Node(name) => fault.when.node() == Some(name),
-                    TargetNode::AnyOf(_) | TargetNode::Any => false,
+                    _ => false,
                 };
                 (targets_actor && *cut != CrashPoint::default(), *disk)
             }

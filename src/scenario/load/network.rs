@@ -9,7 +9,7 @@ use crate::{
         model::Scenario,
         prelude::*,
         resolve::{Resolver, compile, fixed},
-        selection::{EXPANSION_MAX, NodeGroup, link_end},
+        selection::{EXPANSION_MAX, NodeGroup},
     },
 };
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -74,8 +74,8 @@ pub(super) fn link_overrides(
     let nodes = list.map_or(&[][..], |list| list.items());
     let mut entries = Vec::new();
     for (link, node) in scenario.network.links.iter().zip(nodes) {
-        let from = LinkEnd::resolve(resolver, node, "from", &link.from);
-        let to = LinkEnd::resolve(resolver, node, "to", &link.to);
+        let from = LinkEnd::resolve(resolver, node, &link.from);
+        let to = LinkEnd::resolve(resolver, node, &link.to);
         let distance = node.field(text, "distance").map(|_| link.distance);
         match link.latency.as_ref().map(compile).transpose() {
             Ok(latency) => {
@@ -120,22 +120,13 @@ struct LinkEnd {
 }
 
 impl LinkEnd {
-    /// `name` is the field's value if that is a name in quotes.
-    fn resolve(
-        resolver: &mut Resolver<'_>,
-        link: &SyntaxNode,
-        end: &'static str,
-        name: &str,
-    ) -> Self {
-        let Some(group) = link_end(resolver.text, link, end) else {
-            return Self { nodes: Vec::from_iter(resolver.node(name, link)), width: 0 };
-        };
+    fn resolve(resolver: &mut Resolver<'_>, link: &SyntaxNode, group: &NodeGroup) -> Self {
         let width = match group {
             NodeGroup::Node(_) => 0,
             NodeGroup::Nodes(_) | NodeGroup::Role(_) => 1,
             NodeGroup::All | NodeGroup::Any | NodeGroup::Rest => 2,
         };
-        Self { nodes: resolver.node_group(&group, link), width }
+        Self { nodes: resolver.node_group(group, link), width }
     }
 }
 

@@ -7,46 +7,45 @@
 //! The parts keep the rule's id and follow each other, with the targets innermost:
 //! `engine::faults::parts` relies on both.
 
-use super::{Candidates, NodeGroup, Occurrences, RuleSelection, Targets};
+use super::{NodeGroup, Occurrences, TargetNode};
 use crate::{
     base::{order::Order as _, table::Set},
     engine::faults::{
         CrashPoint, EventFilter, FaultAction, FaultCondition, FaultRule, FaultTarget,
     },
-    scenario::{model::Group, prelude::*, resolve::Resolver},
+    scenario::{
+        model::{Fault, TriggerSpec},
+        prelude::*,
+        resolve::Resolver,
+    },
 };
 
 /// The most rules, and the most links, that the selections of one scenario may stand for.
 pub(in crate::scenario) const EXPANSION_MAX: usize = 10_000;
 
 impl Resolver<'_> {
-    /// Returns the parts of a rule. `rule` is its resolved form with stand-ins, and `room` the number of
-    /// parts that the scenario may still have.
+    /// Returns the parts of a fault rule. `rule` is its resolved form, and `room` the number of parts
+    /// that the scenario may still have.
     pub(in crate::scenario) fn expand(
         &mut self,
+        fault: &Fault,
         mut rule: FaultRule,
         node: &SyntaxNode,
         room: usize,
     ) -> Vec<FaultRule> {
-        let selection = RuleSelection::of(self.text, node);
-        let when = node.field(self.text, "when").unwrap_or(node);
-        let action = node.field(self.text, "do").unwrap_or(node);
-        let mut nodes = self.filter(selection.nodes.as_ref(), when);
-        let mut peers = self.filter(selection.peers.as_ref(), when);
-        let targets = selection.targets.map_or_else(Vec::new, |it| self.targets(&it, action));
-        let occurrences =
-            selection.occurrences.map_or_else(Vec::new, |it| self.occurrences(it, when));
-
-        // `EachMessage` counts nothing, so one rule can match the messages of all its nodes.
-        if let FaultCondition::EachMessage { pattern, .. } = &mut rule.when {
-            for (filter, selected) in
-                [(&mut pattern.nodes, &mut nodes), (&mut pattern.peers, &mut peers)]
-            {
-                if !selected.is_empty() {
-                    *filter = std::mem::take(selected);
-                }
+        let (occurrences, nodes, peers) = match &fault.when {
+            TriggerSpec::Before { nth, node: at, peer, .. }
+            | TriggerSpec::After { nth, node: at, peer, .. }
+            | TriggerSpec::Inside { nth, node: at, peer, .. } => {
+                let when = node.field(self.text, "when").unwrap_or(node);
+                let (filter, _) = event_of(&mut rule);
+                let nodes = if_several(at.as_ref(), &filter.nodes);
+                (self.occurrences(nth, when), nodes, if_several(peer.as_ref(), &filter.peers))
             }
-        }
+            // `EachMessage` counts nothing, so one rule can match the messages of all its nodes.
+            _ => Default::default(),
+        };
+        let targets = simultaneous_targets(fault, &mut rule);
         if 1 < targets.len() {
             crash_at_once(&mut rule);
         }
@@ -70,7 +69,7 @@ impl Resolver<'_> {
         }
         multiply(parts, &targets, |part, target| {
             let own = part.what.drawn_params().target;
-            *own.expect("a fault with `node` has a target") = target.clone();
+            *own.expect("a fault with `node` has a target") = FaultTarget::OneOf(vec![*target]);
         })
     }
 
@@ -86,33 +85,11 @@ impl Resolver<'_> {
         }
     }
 
-    /// Returns the nodes that a trigger watches one by one; none if it does not tell them apart.
-    fn filter(&mut self, group: Option<&NodeGroup>, when: &SyntaxNode) -> Vec<NodeId> {
-        match group {
-            None | Some(NodeGroup::Any | NodeGroup::Node(_)) => Vec::new(),
-            Some(group) => self.node_group(group, when),
-        }
-    }
-
-    /// Returns the target of each part; none if the rule has no stand-in.
-    fn targets(&mut self, targets: &Targets, action: &SyntaxNode) -> Vec<FaultTarget> {
-        let each = match targets {
-            Targets::Nodes(names) => self.listed_nodes(names, action),
-            Targets::Role(role) => self.group(&Group::Role(role.clone()), action),
-            Targets::All => self.group(&Group::Rest, action),
-            Targets::AnyOf(Candidates::Nodes(names)) => {
-                return vec![FaultTarget::OneOf(self.listed_nodes(names, action))];
-            }
-            Targets::Actor
-            | Targets::Node(_)
-            | Targets::AnyOf(_)
-            | Targets::Any
-            | Targets::Last(_) => Vec::new(),
-        };
-        each.into_iter().map(|node| FaultTarget::OneOf(vec![node])).collect()
-    }
-
-    fn listed_nodes(&mut self, names: &[String], node: &SyntaxNode) -> Vec<NodeId> {
+    pub(in crate::scenario) fn listed_nodes(
+        &mut self,
+        names: &[String],
+        node: &SyntaxNode,
+    ) -> Vec<NodeId> {
         if names.is_empty() {
             let span = empty_list(self.text, node).unwrap_or(node.anchor());
             let example = &self.catalog.nodes[0];
@@ -134,12 +111,12 @@ impl Resolver<'_> {
     }
 
     /// Returns the occurrences in ascending order.
-    fn occurrences(&mut self, occurrences: Occurrences, when: &SyntaxNode) -> Vec<u32> {
+    fn occurrences(&mut self, occurrences: &Occurrences, when: &SyntaxNode) -> Vec<u32> {
         let mut numbers = match occurrences {
-            Occurrences::Exactly(nth) => vec![nth],
+            Occurrences::Exactly(nth) => vec![*nth],
             // One more than the limit is enough to report it.
-            Occurrences::First(count) => (1..=count).take(EXPANSION_MAX + 1).collect(),
-            Occurrences::Each(numbers) => numbers,
+            Occurrences::First(count) => (1..=*count).take(EXPANSION_MAX + 1).collect(),
+            Occurrences::Each(numbers) => numbers.clone(),
         };
         numbers.order();
         let span = self.field_span(when, "nth");
@@ -166,6 +143,23 @@ impl Resolver<'_> {
         let help = "select fewer; `EachMessage` and `Poisson` repeat a fault without a count";
         let error = Diagnostic::error(Code::OutOfRange, self.field_span(node, "id"), message);
         self.errors.push(error.label("too many").help(help));
+    }
+}
+
+/// Returns the resolved nodes of a selection, unless it is a single name.
+fn if_several(group: Option<&NodeGroup>, nodes: &[NodeId]) -> Vec<NodeId> {
+    if group.and_then(NodeGroup::single).is_some() { Vec::new() } else { nodes.to_vec() }
+}
+
+/// Returns the nodes that a fault affects at the same time; none if it picks one node.
+fn simultaneous_targets(fault: &Fault, rule: &mut FaultRule) -> Vec<NodeId> {
+    let mut action = fault.r#do.clone();
+    match (action.parts().target, rule.what.drawn_params().target) {
+        (
+            Some(TargetNode::Nodes(_) | TargetNode::Role(_) | TargetNode::All),
+            Some(FaultTarget::OneOf(nodes)),
+        ) => nodes.clone(),
+        _ => Vec::new(),
     }
 }
 

@@ -39,8 +39,10 @@ pub(super) fn trigger_before_send(run: &Run, position: usize) -> TriggerSpec {
         .collect();
     TriggerSpec::Before {
         event: Event::Send(run.catalog.messages.names()[usize::from(label)].clone()),
-        nth: (earlier.iter().filter(is_sent).count() + prevented.len() + 1) as u32,
-        node: Some(run.catalog.node(send.node).to_owned()),
+        nth: Occurrences::Exactly(
+            (earlier.iter().filter(is_sent).count() + prevented.len() + 1) as u32,
+        ),
+        node: Some(NodeGroup::Node(run.catalog.node(send.node).to_owned())),
         peer: None,
         topic,
     }

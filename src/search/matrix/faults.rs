@@ -24,8 +24,9 @@ use crate::{
         network::{Endpoint, PartitionMode},
     },
     scenario::{
-        model::{Event, Group},
+        model::Event,
         script::{REPLY, REQUEST},
+        selection::Group,
     },
     search::prelude::*,
 };
@@ -204,7 +205,14 @@ impl<'a> FaultGenerator<'a> {
         let Trigger { event, nth, node, peer, topic } = handler.trigger.clone();
         let kind = crash_kind(keeps, restart);
         let id = format!("{}.{}.after{effects}", dashed(kind), handler.id);
-        let when = TriggerSpec::Inside { event, effects, nth, node, peer, topic };
+        let when = TriggerSpec::Inside {
+            event,
+            effects,
+            nth: Occurrences::Exactly(nth),
+            node: node.map(NodeGroup::Node),
+            peer: peer.map(NodeGroup::Node),
+            topic,
+        };
         let fault = Fault {
             id: "crash".to_owned(),
             when,
@@ -334,7 +342,8 @@ impl<'a> FaultGenerator<'a> {
         let node = None;
         let peer = None;
         let topic = None;
-        let when = TriggerSpec::After { event: event.clone(), nth: 1, node, peer, topic };
+        let nth = Occurrences::Exactly(1);
+        let when = TriggerSpec::After { event: event.clone(), nth, node, peer, topic };
         let fault = Fault { id: kind.to_owned(), when, r#do };
         let row = Row { kind, of: side_name };
         Marked { id, row, column: *column, faults: vec![fault], ..Marked::none() }
@@ -423,7 +432,7 @@ pub(super) fn nth_suffix(nth: u32) -> String {
 fn join_names(group: &Group) -> String {
     match group {
         Group::Nodes(names) => names.join("+"),
-        Group::Role(_) | Group::Rest | Group::Clients => {
+        Group::Role(_) | Group::Rest | Group::Clients | Group::Last(_) => {
             unreachable!("the matrix lists a partition's nodes by name")
         }
     }

@@ -173,8 +173,8 @@ impl MatrixBuilder<'_> {
         let at_end = TriggerSpec::Inside {
             event: Event::Boot,
             effects: u32::MAX,
-            nth: 2,
-            node: Some(name.clone()),
+            nth: Occurrences::Exactly(2),
+            node: Some(NodeGroup::Node(name.clone())),
             peer: None,
             topic: None,
         };

@@ -49,7 +49,9 @@ fn needs_anchor(when: &TriggerSpec) -> bool {
         TriggerSpec::At(_) => true,
         TriggerSpec::Before { nth, topic, .. }
         | TriggerSpec::After { nth, topic, .. }
-        | TriggerSpec::Inside { nth, topic, .. } => *nth > 1 && topic.is_none(),
+        | TriggerSpec::Inside { nth, topic, .. } => {
+            matches!(nth, Occurrences::Exactly(2..)) && topic.is_none()
+        }
         _ => false,
     }
 }
@@ -88,7 +90,9 @@ fn candidates(run: &Run, fault: &Fault, at: Time) -> Vec<TriggerSpec> {
 fn first_occurrences(when: &TriggerSpec) -> impl Iterator<Item = TriggerSpec> {
     (1..=NEIGHBOURS_MAX as u32).filter_map(move |earlier| {
         let mut when = when.clone();
-        let (TriggerSpec::Before { nth, .. } | TriggerSpec::After { nth, .. }) = &mut when else {
+        let (TriggerSpec::Before { nth: Occurrences::Exactly(nth), .. }
+        | TriggerSpec::After { nth: Occurrences::Exactly(nth), .. }) = &mut when
+        else {
             return None;
         };
         (earlier < std::mem::replace(nth, earlier)).then_some(when)

@@ -12,7 +12,7 @@
 use super::{Nodes, Shrinker};
 use crate::{
     base::text::source::{SyntaxNode, splice},
-    scenario::{model::Group, write::retain_nodes},
+    scenario::{selection::Group, write::retain_nodes},
     search::prelude::*,
 };
 
@@ -104,8 +104,7 @@ fn referenced_nodes(fault: &Fault) -> Vec<String> {
     | TriggerSpec::After { node, peer, .. }
     | TriggerSpec::Inside { node, peer, .. } = &fault.when
     {
-        names.extend(node.clone());
-        names.extend(peer.clone());
+        names.extend(node.iter().chain(peer).filter_map(NodeGroup::single).cloned());
     }
     let mut action = fault.r#do.clone();
     let parts = action.parts();

@@ -294,7 +294,7 @@ fn override_removals(Scenario { network, .. }: &Scenario) -> Vec<Removal> {
     let mut removals = Vec::new();
     for (index, link) in network.links.iter().enumerate() {
         let path = format!("network.links[{index}]");
-        let scope = format!("from {} to {}", link.from, link.to);
+        let scope = format!("from {} to {}", link.from.describe(), link.to.describe());
         if link.loss.is_some_and(|loss| loss != Probability::NEVER) {
             let what = format!("message loss {scope}");
             let path = format!("{path}.loss");

@@ -15,7 +15,6 @@ use crate::{
     scenario::{
         exceptions::fault::{ExceptionFault, FaultPart},
         model::Scenario,
-        selection::RuleSelection,
         write::line,
     },
     search::prelude::*,
@@ -115,14 +114,12 @@ impl Builder<'_> {
 
     /// Turns the scenario's own crashes or damaged sectors into faults of this class.
     fn convert_rules(&self, class: FaultClass) -> Option<Vec<Override>> {
-        let selections = RuleSelection::of_rules(self.plan);
         let mut sets = Vec::new();
         let mut targets = Vec::new();
         for (index, rule) in self.scenario.faults.iter().enumerate() {
             let Some(action) = converted(&rule.r#do, class) else { continue };
             let path = fault_path(index, &rule.id);
             sets.push((format!("{path}.do"), line(&action)));
-            sets.extend(selections[index].restore(&path, "do"));
             targets.push(rule.target_name().map_or(TargetNode::Any, TargetNode::Node));
         }
         let node = targets.into_iter().next()?;

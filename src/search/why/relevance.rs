@@ -12,7 +12,7 @@
 use super::{Caveat, Experiment, Experimenter, FailingRun, Involved, fault_path};
 use crate::{
     base::symbol::Symbol,
-    scenario::model::Group,
+    scenario::selection::Group,
     search::prelude::*,
     vocabulary::blueprint::{
         Blueprint,
@@ -171,14 +171,12 @@ fn fault_roles(failing: &FailingRun<'_>, fault: &Fault) -> Vec<String> {
     let mut roles = Vec::new();
     let mut action = fault.r#do.clone();
     let parts = action.parts();
-    if let Some(TargetNode::AnyOf(role)) = parts.target {
-        roles.push(role.clone());
-    }
+    roles.extend(parts.target.and_then(|target| target.role().cloned()));
     for group in parts.groups {
         match group {
             Group::Nodes(names) => nodes.extend(names.iter().cloned()),
             Group::Role(role) => roles.push(role.clone()),
-            Group::Rest | Group::Clients => {}
+            Group::Rest | Group::Clients | Group::Last(_) => {}
         }
     }
     nodes.extend(fault.when.node().cloned());

@@ -17,11 +17,7 @@ use super::{Override, fault_path};
 use crate::{
     base::{digest::hash_text, order::Order as _, quantity::Offset},
     engine::sim::runner::Catalog,
-    scenario::{
-        model::{Group, Scenario},
-        selection::RuleSelection,
-        write::line,
-    },
+    scenario::{model::Scenario, selection::Group, write::line},
     search::{prelude::*, scale::round_down},
 };
 
@@ -57,7 +53,6 @@ pub(super) fn variations(
     count: u64,
 ) -> Vec<Variation> {
     let scenario = &changed.scenario;
-    let selections = &RuleSelection::of_rules(changed);
     let changed = &*changed.catalog;
     let first = scenario.faults.iter().filter_map(start_nanos).min();
     moments.retain(|moment| first.is_some_and(|first| first != *moment));
@@ -67,7 +62,7 @@ pub(super) fn variations(
         let nth =
             (index / AIMED_EVERY).checked_sub(1).filter(|_| index.is_multiple_of(AIMED_EVERY));
         let aim = nth.and_then(|nth| moments.get(nth as usize).copied());
-        Variator { scenario, selections, original, changed, index, aim }.variation()
+        Variator { scenario, original, changed, index, aim }.variation()
     };
     (0..count).map(variation).collect()
 }
@@ -83,7 +78,6 @@ enum Timing {
 /// Builds the variation with one index.
 struct Variator<'a> {
     scenario: &'a Scenario,
-    selections: &'a [RuleSelection],
     original: &'a Catalog,
     changed: &'a Catalog,
     index: u64,
@@ -108,11 +102,9 @@ impl Variator<'_> {
             let path = fault_path(index, &fault.id);
             if new.when != fault.when {
                 sets.push((format!("{path}.when"), line(&new.when)));
-                sets.extend(self.selections[index].restore(&path, "when"));
             }
             if new.r#do != fault.r#do {
                 sets.push((format!("{path}.do"), line(&new.r#do)));
-                sets.extend(self.selections[index].restore(&path, "do"));
             }
             varied.push(new);
         }
@@ -159,9 +151,9 @@ impl Variator<'_> {
         let timing = self.timing();
         match when {
             TriggerSpec::At(at) => *at = Time::from_nanos(self.moved(id, at.as_nanos())),
-            TriggerSpec::Before { nth, .. }
-            | TriggerSpec::After { nth, .. }
-            | TriggerSpec::Inside { nth, .. }
+            TriggerSpec::Before { nth: Occurrences::Exactly(nth), .. }
+            | TriggerSpec::After { nth: Occurrences::Exactly(nth), .. }
+            | TriggerSpec::Inside { nth: Occurrences::Exactly(nth), .. }
                 if self.aim.is_none() && matches!(timing, Timing::Shifted | Timing::Scattered) =>
             {
                 // The draws reach about as far beyond the old occurrence as before it.
@@ -221,7 +213,11 @@ impl Variator<'_> {
         | TriggerSpec::After { node, peer, .. }
         | TriggerSpec::Inside { node, peer, .. } = when
         {
-            node.iter_mut().chain(peer).for_each(|node| self.rotate(node));
+            for group in node.iter_mut().chain(peer) {
+                if let NodeGroup::Node(node) = group {
+                    self.rotate(node);
+                }
+            }
         }
         if let Some(TargetNode::Node(node)) = r#do.parts().target {
             self.rotate(node);

@@ -30,9 +30,10 @@ use crate::{
     scenario::{
         chaos,
         load::rewrite,
-        model::{DurationSpec, Fault, FaultSpec, Group, Scenario, TargetNode, TriggerSpec},
+        model::{DurationSpec, Fault, FaultSpec, Scenario, TriggerSpec},
         plan::Plan,
         script::{DeliverySpec, MessageLine},
+        selection::{Group, TargetNode},
         write::line,
     },
     search::freeze::message_line,

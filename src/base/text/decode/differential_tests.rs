@@ -13,7 +13,7 @@ use ron::extensions::Extensions;
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{
-    super::source::{Span, SyntaxTree},
+    super::source::{Span, SyntaxKind, SyntaxNode, SyntaxTree},
     decode_all,
 };
 use crate::scenario::model::{Fault, Scenario};
@@ -51,13 +51,42 @@ fn decode_with_both<T: DeserializeOwned + Debug>(text: &str) -> [Option<String>;
     [ours.ok().map(format_value), theirs.map(format_value)]
 }
 
+/// Writes the variants that a scenario's fault rules and links leave out, since `ron` needs them.
+fn with_variants(text: &str) -> String {
+    let root = SyntaxTree::parse(text).expect("the scenario is well formed").root;
+    let rules = root.field(text, "faults").map_or(&[][..], SyntaxNode::items);
+    let links = root.field(text, "network").and_then(|network| network.field(text, "links"));
+    let triggers = rules.iter().filter_map(|rule| rule.field(text, "when"));
+    let mut values = Vec::new();
+    for owner in triggers.chain(links.map_or(&[][..], SyntaxNode::items)) {
+        for field in ["nth", "node", "peer", "from", "to"] {
+            let value = owner.field(text, field).filter(|it| it.kind == SyntaxKind::Scalar);
+            let variant = if field == "nth" { "Exactly" } else { "Node" };
+            values.extend(value.map(|value| (value.span, variant)));
+        }
+    }
+    for target in rules.iter().filter_map(|rule| rule.field(text, "do")?.field(text, "node")) {
+        if target.name(text) == Some("AnyOf") {
+            values.push((target.items()[0].span, "Role"));
+        }
+    }
+    values.sort_unstable();
+
+    let mut long = text.to_owned();
+    for (span, variant) in values.into_iter().rev() {
+        long.replace_range(span.start..span.end, &format!("{variant}({})", span.of(text)));
+    }
+    long
+}
+
 #[test]
 fn every_scenario_decodes_as_in_ron() {
     let files = files();
     assert!(files.len() > 50, "expected over 50 scenario files, found {}", files.len());
     let mut read = 0;
     for text in files {
-        let [ours, theirs] = decode_with_both::<Scenario>(&text);
+        let [ours, _] = decode_with_both::<Scenario>(&text);
+        let [_, theirs] = decode_with_both::<Scenario>(&with_variants(&text));
         assert_eq!(ours, theirs, "{text}");
         read += usize::from(ours.is_some());
     }
@@ -139,7 +168,7 @@ proptest! {
         from in any::<Index>(), length in 0_usize..9, inserted in TOKENS,
     ) {
         const FAULTS: &str = r#"[
-            (id: "a", when: Before(event: Force("Yes"), nth: 2), do: Crash(node: Actor, down: "5s")),
+            (id: "a", when: Before(event: Force("Yes"), nth: First(2)), do: Crash(node: Actor, down: "5s")),
             (id: "b", when: Times(count: (0, 2), within: ("1s", "2s")), do: Cut(groups: [Rest], for: "1s")),
             (id: "c", when: EachMessage(chance: "1/3"), do: Lose),
         ]"#;

@@ -28,37 +28,21 @@ const READS_MAX: usize = 200;
 /// Deserializes a value once and stores it. This closure is the only type-specific code.
 pub(super) type ReadFn<'r> = dyn FnMut(Reader<'_>) -> Result<(), DecodeError> + 'r;
 
-/// The parts of a value that get a placeholder from the start, because the caller reads them itself.
-#[derive(Default)]
-pub(crate) struct Omissions(Vec<PlaceholderKey>);
-
-impl Omissions {
-    pub(crate) fn add_value(&mut self, value: &SyntaxNode) {
-        self.0.push((value.span.start, ""));
-    }
-
-    /// Adds a required field that `owner` may lack.
-    pub(crate) fn add_missing_field(&mut self, owner: &SyntaxNode, field: &'static str) {
-        self.0.push((owner.span.start, field));
-    }
-}
-
 /// Reads a value and returns all errors found. The error list is empty if the failure cannot be
 /// attributed to the input.
 pub(super) fn read_with_recovery(
     text: &str,
     root: &SyntaxNode,
-    omissions: &Omissions,
     read: &mut ReadFn<'_>,
 ) -> Result<(), Vec<Diagnostic>> {
-    let (recovery, _) = ErrorRecovery::run(text, root, omissions, read);
+    let (recovery, _) = ErrorRecovery::run(text, root, read);
     if recovery.reads == 0 { Ok(()) } else { Err(recovery.errors.diagnostics) }
 }
 
 /// Reads `root`, which must be `()`, using placeholders for required fields. Returns their names,
 /// or `None` if the read fails.
 pub(super) fn read_empty(root: &SyntaxNode, read: &mut ReadFn<'_>) -> Option<Vec<&'static str>> {
-    let (recovery, was_read) = ErrorRecovery::run("()", root, &Omissions::default(), read);
+    let (recovery, was_read) = ErrorRecovery::run("()", root, read);
     let fields = recovery.repairs.placeholder_fields(root.span.start);
     was_read.then(|| fields.into_iter().map(|(name, _)| name).collect())
 }
@@ -74,16 +58,8 @@ struct ErrorRecovery {
 impl ErrorRecovery {
     /// Retries until the read succeeds or hits an unrecoverable error. Also returns whether it
     /// succeeded.
-    fn run(
-        text: &str,
-        root: &SyntaxNode,
-        omissions: &Omissions,
-        read: &mut ReadFn<'_>,
-    ) -> (Self, bool) {
+    fn run(text: &str, root: &SyntaxNode, read: &mut ReadFn<'_>) -> (Self, bool) {
         let mut recovery = Self::default();
-        for key in &omissions.0 {
-            recovery.repairs.add(RecoveryAction::Placeholder(*key));
-        }
         loop {
             match read(Reader::new(text, root, &recovery.repairs)) {
                 Ok(()) => return (recovery, true),

@@ -157,7 +157,7 @@ impl ClusterShrinker<'_> {
         for (index, fault) in timed.faults.iter_mut().enumerate() {
             let is_stable = match &fault.when {
                 TriggerSpec::Before { event, nth, .. } | TriggerSpec::After { event, nth, .. } => {
-                    *nth == 1 && !matches!(event, Event::Send(_))
+                    *nth == Occurrences::Exactly(1) && !matches!(event, Event::Send(_))
                 }
                 _ => true,
             };
@@ -197,7 +197,7 @@ fn trigger_before(run: &Run, at: Time) -> Option<TriggerSpec> {
     let entry = steps.find(|entry| name_of(entry) != UNSTABLE_STEP)?;
     let EventSelector { node, nth, .. } = EventSelector::of(run, entry);
     let event = Event::Step(name_of(entry).to_owned());
-    (nth <= OCCURRENCES_MAX).then_some(TriggerSpec::After {
+    matches!(nth, Occurrences::Exactly(..=OCCURRENCES_MAX)).then_some(TriggerSpec::After {
         event,
         nth,
         node,
