@@ -11,16 +11,22 @@
 //! Limits: 65,535 nodes in a world, 64 in a [`NodeSet`].
 
 use super::debug_text::{NODE_MARK, is_marking};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::fmt;
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident($word:ty) $prefix:literal) => {
         $(#[$doc])*
-        #[derive(
-            Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-        )]
+        #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
         pub struct $name(pub $word);
+
+        /// Like the derived implementation, but inlined into the digest of each message.
+        impl Serialize for $name {
+            #[inline]
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_newtype_struct(stringify!($name), &self.0)
+            }
+        }
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

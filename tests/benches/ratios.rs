@@ -73,14 +73,14 @@ fn pairs() -> Vec<Pair> {
         Pair {
             name: "ping-pong",
             unit: "message",
-            target: 1.8,
+            target: 1.7,
             floor: baseline::<HeapQueue>(ONE_IN_A_BILLION, || baseline_players(1_000_000)),
             splitbrain: simulated("PingPong(upto: 1000000)".to_owned(), "0.0000001%"),
         },
         Pair {
             name: "quorum of five",
             unit: "message",
-            target: 1.25,
+            target: 1.15,
             floor: baseline::<HeapQueue>(ONE_PERCENT, || baseline_quorum(100_000)),
             splitbrain: simulated("QuorumLoop(upto: 100000)".to_owned(), "1%"),
         },
@@ -103,7 +103,9 @@ fn pairs() -> Vec<Pair> {
         };
         let protocol = format!("Tokens(nodes: {nodes}, each: {each}, upto: {upto})");
         let splitbrain = simulated(protocol, "0.0000001%");
-        pairs.push(Pair { name, unit: "message", target: 1.6, floor, splitbrain });
+        // The state of that many nodes exceeds the processor's cache.
+        let target = if nodes < 10_000 { 1.6 } else { 1.8 };
+        pairs.push(Pair { name, unit: "message", target, floor, splitbrain });
     }
     pairs.extend(rules::pairs());
     pairs

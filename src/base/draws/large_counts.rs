@@ -4,8 +4,8 @@
 //!   key ──low bits──▶ │ key, attempts │ empty │ key, attempts │ …      linear probing
 //! ```
 //!
-//! A cell holds its key and count, so a lookup misses the cache once. The table is at most half
-//! full.
+//! A cell holds its key and count, so a lookup misses the cache once. The table is at most three
+//! quarters full.
 
 use super::DrawKey;
 
@@ -33,7 +33,7 @@ impl LargeCounts {
     }
 
     fn with_cells(cells: impl Iterator<Item = Cell>, len: usize) -> Self {
-        let mut table = Self { cells: vec![Cell::default(); (4 * len).next_power_of_two()], len };
+        let mut table = Self { cells: vec![Cell::default(); (2 * len).next_power_of_two()], len };
         cells.for_each(|cell| *table.cell(cell.key) = cell);
         table
     }
@@ -54,7 +54,7 @@ impl LargeCounts {
         let nth = cell.attempts;
         *cell = Cell { key: key.0, attempts: nth + 1 };
         self.len += usize::from(nth == 0);
-        if 2 * self.len >= self.cells.len() {
+        if 4 * self.len >= 3 * self.cells.len() {
             self.grow();
         }
         nth

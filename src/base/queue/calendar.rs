@@ -199,10 +199,11 @@ impl<T: Default> CalendarQueue<T> {
         self.overflow_first = self.overflow_first.min(key(at, tag));
     }
 
-    /// Removes the earliest event unless it is due after `end`. With thousands of pending events,
-    /// `prefetch` is called on batches of upcoming ones so that their cache misses overlap.
+    /// Removes the earliest event unless it is due after `end`, and returns its time and its slot. With
+    /// thousands of pending events, `prefetch` is called on batches of upcoming ones so that their
+    /// cache misses overlap.
     #[inline(always)]
-    pub(crate) fn pop(&mut self, end: Time, prefetch: impl Fn(&T)) -> Option<(Time, &T)> {
+    pub(crate) fn pop(&mut self, end: Time, prefetch: impl Fn(&T)) -> Option<(Time, u32)> {
         let bucket = self.ring.first(self.current_bucket);
         let head = self.ring.heads[bucket];
         let slot = loop {
@@ -223,12 +224,17 @@ impl<T: Default> CalendarQueue<T> {
                 break slot;
             }
         };
-        self.current_bucket =
-            self.current_bucket.max(self.bucket_number_of(self.slots[slot as usize].at));
+        let Slot { at, ref mut tag, .. } = self.slots[slot as usize];
+        *tag = EventTag::NONE;
+        self.current_bucket = self.current_bucket.max(self.bucket_number_of(at));
         self.free.push(slot);
-        let slot = &mut self.slots[slot as usize];
-        slot.tag = EventTag::NONE;
-        Some((slot.at, &slot.event))
+        Some((at, slot))
+    }
+
+    /// Returns the event in a slot. That of a popped event stays valid until the next is scheduled.
+    #[inline(always)]
+    pub(crate) fn event(&self, slot: u32) -> &T {
+        &self.slots[slot as usize].event
     }
 
     /// Pops the overflow queue and returns the slot, unless the event was cancelled.
@@ -237,7 +243,10 @@ impl<T: Default> CalendarQueue<T> {
         let (_, tag) = self.overflow.pop().expect("the queue has a first key");
         self.overflow_first = self.overflow.first().unwrap_or(u128::MAX);
         if self.overflow.has_turned() {
-            self.overflow.batch().for_each(|tag| prefetch(&self.slots[tag.slot() as usize].event));
+            // The slots are fetched first, since `prefetch` needs them to find further memory.
+            let batch = || self.overflow.batch().map(|tag| &self.slots[tag.slot() as usize]);
+            batch().for_each(|slot| _ = std::hint::black_box(slot.next));
+            batch().for_each(|slot| prefetch(&slot.event));
         }
         let is_pending = self.slots[tag.slot() as usize].tag == tag;
         self.cancelled -= usize::from(!is_pending);
@@ -316,7 +325,8 @@ mod tests {
                 } else if draw(3, 2) == 0 {
                     let first = model.first_entry().filter(|first| first.key().0 <= at);
                     let expected = first.map(|first| first.remove_entry().0);
-                    let taken = calendar.pop(at, |_| {}).map(|(at, event)| (at, *event));
+                    let taken =
+                        calendar.pop(at, |_| {}).map(|(at, slot)| (at, *calendar.event(slot)));
                     assert_eq!(taken, expected.map(|(at, _, event)| (at, event)));
                     now = taken.map_or(now, |(at, _)| at.as_nanos());
                 } else if let Some((&removed, &slot)) = model.range((at, class, 0)..).next() {

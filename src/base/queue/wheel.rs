@@ -34,6 +34,8 @@ pub(super) enum WidthFit {
 #[derive(Clone, Debug)]
 pub(super) struct TimingWheel {
     buckets: Vec<Vec<u128>>,
+    /// The memory of drained buckets. Reusing it, instead of going round the wheel, keeps it cached.
+    spare: Vec<Vec<u128>>,
     /// A bucket is 2^shift nanoseconds wide.
     shift: u32,
     /// The absolute number of the current bucket, which holds the smallest key.
@@ -52,6 +54,7 @@ impl Default for TimingWheel {
     fn default() -> Self {
         Self {
             buckets: vec![Vec::new(); BUCKETS],
+            spare: Vec::new(),
             shift: 0,
             current: 0,
             near: 0,
@@ -127,10 +130,15 @@ impl TimingWheel {
         if self.len() > 4 * self.sized_for { WidthFit::NeedsResize } else { WidthFit::Good }
     }
 
+    #[inline]
     fn insert_unsorted(&mut self, key: u128) {
         let bucket = nanos(key) >> self.shift;
         if bucket - self.current < BUCKETS as u64 {
-            self.buckets[bucket as usize % BUCKETS].push(key);
+            let keys = &mut self.buckets[bucket as usize % BUCKETS];
+            if keys.capacity() == 0 {
+                *keys = self.spare.pop().unwrap_or_default();
+            }
+            keys.push(key);
             self.near += 1;
         } else {
             self.far_first = self.far_first.min(bucket);
@@ -158,6 +166,7 @@ impl TimingWheel {
             return;
         }
         let begin = self.current;
+        self.spare.push(std::mem::take(&mut self.buckets[begin as usize % BUCKETS]));
         let is_occupied = |&at: &u64| !self.buckets[at as usize % BUCKETS].is_empty();
         let next = (begin + 1..begin + BUCKETS as u64).find(is_occupied);
         self.current = next.map_or(self.far_first, |next| next.min(self.far_first));
@@ -170,18 +179,15 @@ impl TimingWheel {
     /// Moves keys from the overflow list `far` into their buckets once they are due within one
     /// revolution of the wheel.
     fn cascade(&mut self) {
-        let mut far = std::mem::take(&mut self.far);
         self.far_first = u64::MAX;
-        let at = self.current;
-        let shift = self.shift;
+        let mut far = std::mem::take(&mut self.far);
         far.retain(|&key| {
-            let bucket = nanos(key) >> shift;
-            let is_far = bucket - at >= BUCKETS as u64;
+            let bucket = nanos(key) >> self.shift;
+            let is_far = bucket - self.current >= BUCKETS as u64;
             if is_far {
                 self.far_first = self.far_first.min(bucket);
             } else {
-                self.buckets[bucket as usize % BUCKETS].push(key);
-                self.near += 1;
+                self.insert_unsorted(key);
             }
             is_far
         });

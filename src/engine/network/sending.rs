@@ -36,22 +36,9 @@ impl Core {
     }
 
     /// Sends a message.
-    #[inline]
+    #[cfg_attr(not(target_family = "wasm"), inline(always))]
     pub(crate) fn transmit(&mut self, envelope: Envelope, topic: Topic) -> HandlerFlow {
         let Envelope { from, to, label, digest, message, .. } = envelope;
-        self.transmit_parts(from, to, label, digest, message, topic)
-    }
-
-    /// The body of `transmit`, with the envelope unpacked so that it is passed in registers.
-    fn transmit_parts(
-        &mut self,
-        from: NodeId,
-        to: NodeId,
-        label: u16,
-        digest: u64,
-        message: MessageSlot,
-        topic: Topic,
-    ) -> HandlerFlow {
         // A shared value would be stored on the stack for the slow paths, and reloaded by the fast one.
         let envelope = || Envelope { from, to, label, digest, message, retransmissions: 0 };
         if !self.is_unobserved() || from == to || self.faults.may_trigger(TriggerEvent::Send, label)

@@ -158,6 +158,19 @@ impl<P: Protocol> Core<PayloadStore<P>> {
             payloads: PayloadStore::new(slots),
         }
     }
+
+    /// Pops the next event and advances time to it. Returns its slot, or `None` if no event is due by
+    /// `end`.
+    #[inline(always)]
+    pub(crate) fn pop_event(&mut self, end: Time) -> Option<u32> {
+        let prefetch = |queued: &QueuedEvent| {
+            if let Event::Deliver(envelope) = &queued.event {
+                std::hint::black_box(self.runtimes[usize::from(envelope.to.0)].status);
+                self.payloads.messages.prefetch(envelope.message.0);
+            }
+        };
+        self.scheduler.pop(end, prefetch)
+    }
 }
 
 impl Core {
@@ -261,18 +274,6 @@ impl Core {
     #[inline(always)]
     pub(crate) fn enqueue(&mut self, at: Time, class: EventClass, queued: QueuedEvent) -> u32 {
         self.scheduler.schedule(at, class, queued, self.random.draws())
-    }
-
-    /// Pops the next event and advances time to it. Returns `None` if no event is due by `end`.
-    #[inline(always)]
-    pub(crate) fn pop_event(&mut self, end: Time) -> Option<QueuedEvent> {
-        let prefetch = |queued: &QueuedEvent| {
-            if let Event::Deliver(envelope) = &queued.event {
-                std::hint::black_box(self.runtimes[usize::from(envelope.to.0)].status);
-                self.payloads.prefetch(envelope.message);
-            }
-        };
-        self.scheduler.pop(end, prefetch)
     }
 
     /// Ends the run after the current event if too many messages have been in flight at once.

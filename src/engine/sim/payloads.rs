@@ -65,8 +65,6 @@ pub(crate) trait Payloads {
     fn copy_message(&mut self, message: MessageSlot) -> MessageSlot;
     fn topic(&self, message: MessageSlot) -> Topic;
     fn segment(&self, from: NodeId, message: MessageSlot) -> Option<Segment>;
-    /// Prefetches a message into the CPU cache.
-    fn prefetch(&self, message: MessageSlot);
     fn facts(&self, record: RecordSlot, facts: &mut Facts);
     /// Returns the index of an equal timer in `timers`.
     fn find_timer(&self, timer: TimerSlot, timers: &[TimerEntry]) -> Option<usize>;
@@ -147,6 +145,12 @@ impl<T: Clone> Slab<T> {
     #[inline]
     pub(crate) fn get(&self, slot: u32) -> &T {
         self.values[slot as usize].as_ref().expect(SLOT_INVARIANT)
+    }
+
+    /// Fetches a value into the CPU cache.
+    #[inline]
+    pub(crate) fn prefetch(&self, slot: u32) {
+        std::hint::black_box(self.values[slot as usize].is_some());
     }
 
     #[inline]
@@ -252,10 +256,6 @@ impl<P: Protocol> Payloads for PayloadStore<P> {
 
     fn segment(&self, from: NodeId, message: MessageSlot) -> Option<Segment> {
         P::segment(from, self.messages.get(message.0))
-    }
-
-    fn prefetch(&self, message: MessageSlot) {
-        std::hint::black_box(self.messages.values[message.0 as usize].is_some());
     }
 
     fn facts(&self, record: RecordSlot, facts: &mut Facts) {

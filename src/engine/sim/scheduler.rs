@@ -86,18 +86,20 @@ impl Scheduler {
         found.into_iter().map(|(.., queued)| queued).collect()
     }
 
-    /// Pops the next event and advances time to it. Returns `None` if no event is due by `end`.
-    /// `prefetch` sees events shortly before they are due.
+    /// Pops the next event and advances time to it. Returns its slot, or `None` if no event is due by
+    /// `end`. `prefetch` sees events shortly before they are due.
     #[inline(always)]
-    pub(crate) fn pop(
-        &mut self,
-        end: Time,
-        prefetch: impl Fn(&QueuedEvent),
-    ) -> Option<QueuedEvent> {
-        let (at, queued) = self.queue.pop(end, prefetch)?;
+    pub(crate) fn pop(&mut self, end: Time, prefetch: impl Fn(&QueuedEvent)) -> Option<u32> {
+        let (at, slot) = self.queue.pop(end, prefetch)?;
         assert!(at >= self.now, "virtual time is monotonic");
         self.now = at;
-        Some(*queued)
+        Some(slot)
+    }
+
+    /// Returns the event that was just popped from a slot.
+    #[inline(always)]
+    pub(crate) fn popped(&self, slot: u32) -> &QueuedEvent {
+        self.queue.event(slot)
     }
 
     /// Returns the time of the event in a slot.

@@ -154,11 +154,11 @@ impl<P: Protocol> World<P> {
             }
             let horizon = self.core.end.min(until);
             let next = self.core.pop_event(horizon);
-            let Some(queued) = next else { break StopReason::Finished };
+            let Some(slot) = next else { break StopReason::Finished };
             self.core.observer.counters_mut().events += 1;
             events_at_instant = if self.core.now() == instant { events_at_instant + 1 } else { 0 };
             instant = self.core.now();
-            self.dispatch(queued);
+            self.dispatch(slot);
         };
         if is_recording_all
             && outcome == StopReason::LimitReached
@@ -236,20 +236,26 @@ impl<P: Protocol> World<P> {
         &self.states[usize::from(node.0)]
     }
 
+    /// Handles the event that was just popped from a slot. It is read in place, because a copy of the
+    /// whole event would wait for the stores that have just written its fields.
     #[inline(always)]
-    pub(crate) fn dispatch(&mut self, queued: QueuedEvent) {
-        self.core.cause = queued.cause;
-        match queued.event {
+    pub(crate) fn dispatch(&mut self, slot: u32) {
+        let queued = self.core.scheduler.popped(slot);
+        match *queued {
             // The fast path, which most events take.
-            Event::Deliver(envelope) if self.core.can_deliver_immediately(envelope) => {
+            QueuedEvent { cause, event: Event::Deliver(envelope) }
+                if self.core.can_deliver_immediately(envelope) =>
+            {
+                self.core.cause = cause;
                 self.deliver(envelope);
             }
-            _ => self.dispatch_other(queued),
+            _ => self.dispatch_other(*queued),
         }
     }
 
     #[inline(never)]
     fn dispatch_other(&mut self, queued: QueuedEvent) {
+        self.core.cause = queued.cause;
         match queued.event {
             Event::Deliver(envelope) => {
                 if self.core.admit_message(envelope, &queued) {

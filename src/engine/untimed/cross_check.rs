@@ -68,9 +68,9 @@ impl<P: Protocol> World<P> {
         let end = self.core.end;
         let next = self.core.pop_event(end);
         let has_event = next.is_some();
-        if let Some(queued) = next {
+        if let Some(slot) = next {
             self.core.observer.counters_mut().events += 1;
-            self.dispatch(queued);
+            self.dispatch(slot);
         }
         self.tell(sink);
         has_event

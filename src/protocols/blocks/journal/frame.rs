@@ -45,12 +45,12 @@ impl Frame<'_> {
     pub(super) fn encode(&self, bytes: &mut Vec<u8>) -> u32 {
         let start = bytes.len();
         let length = u32::try_from(self.payload.len()).expect("a payload is far below 4 GiB");
-        bytes.extend([0; 4]);
-        bytes.extend(self.previous.to_le_bytes());
-        bytes.extend(u64::from(self.lsn.0).to_le_bytes());
-        bytes.extend(u64::from(self.synced.0).to_le_bytes());
-        bytes.extend(length.to_le_bytes());
-        bytes.extend((self.kind as u32).to_le_bytes());
+        bytes.extend_from_slice(&[0; 4]);
+        bytes.extend_from_slice(&self.previous.to_le_bytes());
+        bytes.extend_from_slice(&u64::from(self.lsn.0).to_le_bytes());
+        bytes.extend_from_slice(&u64::from(self.synced.0).to_le_bytes());
+        bytes.extend_from_slice(&length.to_le_bytes());
+        bytes.extend_from_slice(&(self.kind as u32).to_le_bytes());
         bytes.extend(self.payload);
         bytes.resize(start + size(self.payload.len()), 0);
         let checksum = crc32c::crc32c(&bytes[start + 4..]);
@@ -67,7 +67,7 @@ pub(super) const fn size(payload: usize) -> usize {
 /// Decodes the frame at the start of `bytes` and returns it with its checksum.
 pub(super) fn decode(bytes: &[u8], verify: Verify) -> Option<(Frame<'_>, u32)> {
     let header: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
-    let u32_at = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|byte| header[at + byte]));
+    let u32_at = |at: usize| u32::from_le_bytes(header.as_chunks().0[at / 4]);
     let lsn = |at: usize| (u32_at(at + 4) == 0).then(|| Lsn(u32_at(at)));
     let length = u32_at(24) as usize;
     let kind = match u32_at(28) {
