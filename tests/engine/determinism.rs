@@ -14,7 +14,7 @@
 
 use crate::{
     amount::amount,
-    repository::{Shipped, shipped},
+    repository::{Shipped, read_file, shipped},
 };
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Time},
@@ -135,6 +135,22 @@ fn trace_hashes_match_the_golden_file() {
          SPLITBRAIN_BLESS=1:\n{}",
         moved.join("\n")
     );
+}
+
+/// Release 73b930af gave these hashes for seed 1. Each differs from that of the next version.
+#[test]
+#[ignore = "slow"]
+fn old_versions_of_the_models_keep_their_released_hashes() {
+    let released = read_file("tests/released/73b930af/old_models.txt");
+    assert!(!released.is_empty());
+    for line in released.lines() {
+        let [name, version, expected] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{line}")
+        };
+        let plan = Shipped::named(name).plan_with(&[("version".to_owned(), version.to_owned())]);
+        let (hash, _) = plan.runner().judge(Seed(1));
+        assert_eq!(format!("{hash:032x}"), expected, "{name} at version {version}");
+    }
 }
 
 /// Records every signal as text.
