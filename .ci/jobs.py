@@ -15,7 +15,7 @@ from typing import IO
 
 from catalog import TARGET, is_for_release, program_of
 
-# A job that runs for longer is assumed not to end. The installations have three release builds.
+# A job that runs for longer is assumed not to end. The installations have three builds.
 SECONDS_MAX = {"long": 900, "release": 4 * 3600}
 
 # These keep all cores busy, or measure time.

@@ -8,8 +8,9 @@
 #                                       with pytest ──▶ new service · fails · FOR UPDATE · passes
 #
 # HOME and CARGO_HOME are empty, so no local state is used; crates come from the registry. Only committed
-# files are installed. Each method needs a release build: `.ci/run release` tests all three,
-# and `tests/installed.sh git`, `package` or `wheel` tests one. `wheel FILE` tests a wheel that is already built.
+# files are installed. Only the wheel is optimized, since the others test which files are installed and embedded.
+# `.ci/run release` tests all three, and `tests/installed.sh git`, `package` or `wheel` tests one.
+# `wheel FILE` tests a wheel that is already built.
 set -euo pipefail
 built_wheel=${2:+$(realpath "$2")}
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -70,9 +71,14 @@ use() {
     cd - >/dev/null
 }
 
+# install ARGUMENT...: `cargo install`, with the dependencies that an earlier call has built.
+install() {
+    CARGO_PROFILE_RELEASE_OPT_LEVEL=0 cargo install --quiet --locked --target-dir "$home/target" "$@"
+}
+
 from_git() {
     say "From a git address"
-    time cargo install --quiet --locked --git "file://$home/clone" --root "$home/git"
+    time install --git "file://$home/clone" --root "$home/git"
     use "$home/git/bin/splitbrain" "file://$home/clone"
     # The sources are in Cargo's cache, so `new protocol` must fail without `--source`.
     if "$home/git/bin/splitbrain" new protocol "$home/box_office"; then
@@ -88,7 +94,7 @@ from_package() {
     ls -l "$home"/clone/target/package/*.crate | awk '{ print "package", $5 / 1000000, "MB" }'
     local unpacked
     unpacked=$(echo "$home"/splitbrain-*/)
-    time cargo install --quiet --locked --path "$unpacked" --root "$home/package"
+    time install --path "$unpacked" --root "$home/package"
     use "$home/package/bin/splitbrain" "$unpacked"
 }
 
