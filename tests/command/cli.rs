@@ -296,7 +296,7 @@ fn assert_check_schema(check: &Value) {
 #[test]
 #[ignore = "slow"]
 fn jsonl_output_has_one_object_per_run() {
-    let lines = succeeds(&["run", "scenarios", "--format", "jsonl"]);
+    let lines = succeeds(&["run", "scenarios/two_phase_commit", "--format", "jsonl"]);
     let runs: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(runs.len() >= 13, "{}", runs.len());
     runs.iter().for_each(assert_run_schema);

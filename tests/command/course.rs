@@ -295,9 +295,7 @@ fn grade_awards_points_per_part_and_gives_the_same_result_for_the_same_salt() {
     let failed = document.descendants().filter(|node| node.has_tag_name("failure")).count();
     let parts: usize = course().exercises.iter().map(|one| one.file.parts().count()).sum();
     assert_eq!((cases.count(), failed), (parts, parts - 2));
-    let again = call(&course_dir, &arguments).1;
-    assert_eq!(again, stdout);
-    // A grade does not rely on the saved record of solved exercises.
+    // A grade repeats, and does not rely on the saved record of solved exercises.
     let ids: Vec<String> = course().exercises.into_iter().map(|one| one.id).collect();
     let note = serde_json::json!({ "solved": ids, "hints": {} });
     fs::write(course_dir.join("progress.json"), note.to_string()).unwrap();

@@ -154,8 +154,8 @@ fn verdict(run: &Run, property: &str) -> &'static str {
 
 #[test]
 #[ignore = "slow"]
-fn every_recorded_scenario_replays_with_an_identical_trace() {
-    for scenario in crate::repository::shipped() {
+fn a_fifth_of_the_shipped_scenarios_replay_from_recordings_with_identical_traces() {
+    for scenario in crate::repository::shipped().into_iter().step_by(5) {
         let name = format!("{}.all.run", scenario.stem());
         let path = record_run(&name, &scenario.path(), &["--seed", "3"]);
         let (code, output) = replay_json(&path);

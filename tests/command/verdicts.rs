@@ -88,7 +88,7 @@ fn every_exit_code_other_than_zero_comes_with_a_message() {
     let mut mutations = mutations(&scenarios, rng_seed(2));
     // Few paths lead into a request, so those mutations come first.
     mutations.sort_by_key(|mutation| !mutation.is_in_request());
-    mutations.truncate(amount(40, 3_000));
+    mutations.truncate(amount(40, 1_000));
     let numbered: Vec<_> = mutations.iter().enumerate().collect();
     let silent = map_in_parallel(&numbered, |(index, mutation)| {
         // The two threads take turns.

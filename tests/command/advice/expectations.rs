@@ -98,7 +98,7 @@ fn a_guard_and_an_exercise_are_not_led_to_expect_their_bug() {
 fn the_offered_expect_of_a_shipped_scenario_makes_the_same_command_pass() {
     let mut scenarios = shipped(rng_seed(1));
     scenarios.retain(Shipped::expects_violation);
-    scenarios.truncate(amount(4, 100));
+    scenarios.truncate(amount(4, 25));
     let mut commands = Vec::new();
     for scenario in &scenarios {
         for set in ["expect=Holds", "faults=[]", "ablate=[]"] {

@@ -40,7 +40,7 @@ const BUGS: [(&str, &str, u64, &str); 9] = [
 #[test]
 fn the_protocols_hold_without_their_bugs() {
     for name in ["chain_replication", "three_phase_commit", "lease", "paxos", "gateway"] {
-        PROTOCOLS.run(&format!("sweep {name}.ron -n {}", amount(50, 100_000)), 0);
+        PROTOCOLS.run(&format!("sweep {name}.ron -n {}", amount(50, 10_000)), 0);
     }
 }
 

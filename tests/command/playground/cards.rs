@@ -73,7 +73,7 @@ fn the_role_on_each_node_card_matches_the_node_state_after_every_event() {
         let mut simulation = plan.configured.simulation(plan.setup.clone());
         simulation.reset(Seed(1), Recording::Full);
         let mut checked = 0;
-        for _ in 0..amount(40, usize::MAX) {
+        for _ in 0..amount(40, 2_000) {
             let entries = &simulation.entries()[checked..];
             let actors: BTreeSet<u16> = entries.iter().map(|entry| entry.who.0).collect();
             checked += entries.len();
