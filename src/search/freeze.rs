@@ -45,11 +45,13 @@ use crate::{
 pub fn freeze(plan: &Plan, run: &Run) -> Draft {
     let setup = &plan.setup;
     let defaults = DefaultLatencies::of(setup);
-    let mut rules = setup.of_seed(run.seed).rules.clone();
+    let setup_of_seed = setup.of_seed(run.seed);
+    let mut rules = setup_of_seed.rules.clone();
+    let written = setup_of_seed.written_rules().len();
     if let Some(chaos) = &setup.chaos {
         chaos.draw_rules(&mut rules, &Draws::new(run.seed));
     }
-    let freezer = ScriptedScenarioBuilder { rules, run, defaults, catalog: &run.catalog };
+    let freezer = ScriptedScenarioBuilder { rules, written, run, defaults, catalog: &run.catalog };
     let (faults, kept) = freezer.faults();
     let end = setup.final_check_at.unwrap_or(setup.end);
     let mut draft = Draft {
@@ -201,6 +203,8 @@ impl<'a> FaultIds<'a> {
 struct ScriptedScenarioBuilder<'a> {
     /// The fault rules of the run's seed.
     rules: Vec<FaultRule>,
+    /// The number of those that precede the rules of chaos.
+    written: usize,
     run: &'a Run,
     defaults: DefaultLatencies,
     catalog: &'a Catalog,
@@ -354,8 +358,10 @@ impl ScriptedScenarioBuilder<'_> {
 
     /// Converts a fault rule's trigger back to scenario syntax.
     fn rule_trigger(&self, injection: &Injection) -> TriggerSpec {
-        // A chaos rule fires at every nth event, and `strike` counts its earlier attempts.
-        let at = |nth: &u32| Occurrences::Exactly(nth * (injection.strike as u32 + 1));
+        // Only a chaos rule fires at every nth event, and `strike` counts its earlier attempts.
+        let repeats = self.written <= usize::from(injection.rule);
+        let earlier = if repeats { injection.strike as u32 } else { 0 };
+        let at = |nth: &u32| Occurrences::Exactly(nth * (earlier + 1));
         let names =
             |nodes: &[NodeId]| nodes.first().map(|&node| NodeGroup::Node(self.node_name(node)));
         let parts = |pattern: &EventFilter| {

@@ -196,6 +196,18 @@ fn any_of_a_list_draws_one_node_for_each_occurrence() {
 }
 
 #[test]
+fn shrink_keeps_the_occurrence_of_each_part_of_a_rule() {
+    let folder = Folder::new("shrunk_occurrences");
+    let rule = r#"when: Before(event: Deliver("Decide"), node: "p1", nth: First(4)), do: Lose"#;
+    let base = r#"protocol: TwoPhaseCommit(participants: 2), checks: [NoBlocking(limit: "100ms")],
+        workload: Requests([(at: "1ms", ask: Transfer(from: 1, to: 2, amount: 5))]),"#;
+    folder.write("s.ron", &scenario(base, &faults(&[rule])));
+
+    folder.expect(0, &["shrink", "s.ron@1", "-o", "small.ron"]);
+    assert_contains(&folder.expect(0, &["run", "small.ron"]), &["VIOLATED no_blocking"]);
+}
+
+#[test]
 fn every_command_refers_to_the_rule_as_it_is_written() {
     let folder = Folder::new("selections");
     let rules = r#"faults: [
