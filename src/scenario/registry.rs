@@ -112,7 +112,7 @@ impl Registry {
     }
 
     /// Returns whether the registered protocol or check of this name is the built-in one.
-    pub(super) fn is_built_in(&self, name: &str) -> bool {
+    pub(crate) fn is_built_in(&self, name: &str) -> bool {
         !self.added.contains(&name)
     }
 

@@ -60,7 +60,11 @@ pub(crate) fn explain(environment: &Environment<'_>, arguments: &Arguments) -> e
         }
         page => page.or_else(|| find(Listing::Best)),
     };
-    let text = text.unwrap_or_default() + &next_steps(topic, &is_available);
+    let mut text = text.unwrap_or_default();
+    // A user's protocol can have the name of a term of the book.
+    if registry.is_built_in(topic) {
+        text += &next_steps(topic, &is_available);
+    }
     if text.is_empty() {
         return environment.usage_error(&format!(
             "{}\n\
