@@ -71,14 +71,14 @@ use() {
     cd - >/dev/null
 }
 
-# install ARGUMENT...: `cargo install`, with the dependencies that an earlier call has built.
-install() {
+# cargo_install ARGUMENT...: `cargo install`, with the dependencies that an earlier call has built.
+cargo_install() {
     CARGO_PROFILE_RELEASE_OPT_LEVEL=0 cargo install --quiet --locked --target-dir "$home/target" "$@"
 }
 
 from_git() {
     say "From a git address"
-    time install --git "file://$home/clone" --root "$home/git"
+    time cargo_install --git "file://$home/clone" --root "$home/git"
     use "$home/git/bin/splitbrain" "file://$home/clone"
     # The sources are in Cargo's cache, so `new protocol` must fail without `--source`.
     if "$home/git/bin/splitbrain" new protocol "$home/box_office"; then
@@ -94,7 +94,7 @@ from_package() {
     ls -l "$home"/clone/target/package/*.crate | awk '{ print "package", $5 / 1000000, "MB" }'
     local unpacked
     unpacked=$(echo "$home"/splitbrain-*/)
-    time install --path "$unpacked" --root "$home/package"
+    time cargo_install --path "$unpacked" --root "$home/package"
     use "$home/package/bin/splitbrain" "$unpacked"
 }
 
