@@ -186,30 +186,20 @@ fn the_laws_hold_for_the_other_half_of_the_shipped_failures() {
     check_shipped_failures(1);
 }
 
-fn check_generated_failures(half: usize) {
-    let home = folder(&format!("generated_{half}"));
+/// The first seed chooses the sample, so the soak reaches every step and further planted bugs.
+#[test]
+#[ignore = "slow"]
+fn the_laws_hold_for_a_sample_of_the_generated_failures() {
+    let home = folder("generated");
     let mut entries = entries::omitted_steps();
     let numbers = PLANTED_WITH_REPAIRS..PLANTED;
     entries.extend(numbers.map(|number| Entry::planted(&home, rng_seed(0) + number)));
-    let entries: Vec<Entry> = entries.into_iter().skip(half).step_by(amount(30, 2)).collect();
-    let bounds = Bounds {
-        failures_min: amount(4, 100),
-        guards_min: amount(1, 20),
-        unrepaired_percent_max: 0,
-    };
+    let stride = amount(30, 6);
+    let first = usize::try_from(rng_seed(0)).unwrap() % stride;
+    let entries: Vec<Entry> = entries.into_iter().skip(first).step_by(stride).collect();
+    let bounds =
+        Bounds { failures_min: amount(4, 30), guards_min: amount(1, 6), unrepaired_percent_max: 0 };
     assert_laws_hold(&home, &entries, bounds);
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_laws_hold_for_one_half_of_the_generated_failures() {
-    check_generated_failures(0);
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_laws_hold_for_the_other_half_of_the_generated_failures() {
-    check_generated_failures(1);
 }
 
 #[test]

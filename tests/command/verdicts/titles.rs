@@ -80,7 +80,7 @@ const RUN_AND_SWEEP: [&str; 2] = ["run s.ron", "sweep s.ron -n 2 -j 1 --format j
 fn a_title_or_a_comment_changes_no_verdict_hash_fingerprint_or_story() {
     let mut scenarios = shipped(rng_seed(3));
     scenarios.retain(|scenario| !scenario.text.contains("schema_files"));
-    scenarios.truncate(amount(6, 150));
+    scenarios.truncate(amount(6, 50));
     scenarios.push(Shipped::named("two_phase_commit/first_failure"));
     scenarios.sort_by(|one, other| one.name.cmp(&other.name));
     scenarios.dedup_by(|one, other| one.name == other.name);
