@@ -102,6 +102,12 @@ pub(crate) fn interned_bytes() -> usize {
     TEXT_BYTES.load(Ordering::Relaxed)
 }
 
+/// Keeps other threads out of the tables until the result is dropped, so that a fork copies them whole.
+#[cfg(unix)]
+pub(crate) fn lock_tables() -> impl Sized {
+    (LISTS.write(), TEXTS.write())
+}
+
 /// Returns a permanent copy of a name, for interfaces that take `&'static str`.
 pub(crate) fn intern(text: &str) -> &'static str {
     Symbol::new(text).as_str()

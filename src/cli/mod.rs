@@ -44,7 +44,7 @@ use std::{
 use support::{
     postgres::{Postgres, PostgresArguments},
     program::{ProgramArguments, ProgramLauncher},
-    watchdog::{Watchdog, WatchdogArguments, disable_experiments_if_requested, watch_command},
+    watchdog::{Watchdog, WatchdogArguments, prepare_experiments, watch_command},
 };
 
 /// A deterministic simulator of distributed systems: reproduce any failure from scenario@seed.
@@ -200,7 +200,7 @@ pub fn call(registry: &Registry, arguments: impl IntoIterator<Item = OsString>) 
     let escapes_ci_commands = escapes_ci_commands || annotates;
     let colour = color;
     set_program_flags(user_program.flags() + &postgres.flags());
-    disable_experiments_if_requested();
+    prepare_experiments();
     let launcher = user_program.launcher().map(Arc::new);
     let extended = launcher.clone().map(|launcher| registry.with_launcher(launcher));
     let registry = extended.as_ref().unwrap_or(registry);

@@ -36,6 +36,7 @@ use crate::{
 use goal::{Goal, Target};
 use isolation::isolated;
 use search::{Needed, Search};
+use serde::{Deserialize, Serialize};
 use std::{
     panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
@@ -52,7 +53,7 @@ pub(crate) fn disable_experiments() {
 }
 
 /// What experiments have shown about a violation. A turn is identified by the event of its input.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Sliced {
     /// The handlers and crashes that suffice for the violation, in order, with the first boots.
     pub(crate) turns: Vec<EventId>,
@@ -75,7 +76,7 @@ impl Sliced {
 }
 
 /// Why a violation is not sliced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Unsliced {
     /// A `System` has edges for its reads, and needs no experiments.
     System,
@@ -90,6 +91,8 @@ pub(crate) enum Unsliced {
     NoReplay,
     /// A handler has not returned from an experiment, for this violation or an earlier one.
     Hangs,
+    /// Likewise, an experiment has ended its process.
+    Aborts,
     Disabled,
 }
 
@@ -104,6 +107,7 @@ impl Unsliced {
             Self::ReplayDiffers => "replay_differs",
             Self::NoReplay => "no_replay",
             Self::Hangs => "hangs",
+            Self::Aborts => "aborts",
             Self::Disabled => "disabled",
         }
     }

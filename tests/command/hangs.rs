@@ -29,6 +29,7 @@ enum Habit {
     BlocksWithTheLocksOfOutput,
     Recurses,
     Dawdles,
+    Allocates,
 }
 
 impl Habit {
@@ -44,6 +45,9 @@ impl Habit {
                 Self::Blocks.indulge();
             }
             Self::Recurses => _ = depth(),
+            Self::Allocates => loop {
+                std::mem::forget(black_box(Vec::<u8>::with_capacity(1 << 28)));
+            },
             Self::Dawdles => std::thread::sleep(WallTime::from_millis(50)),
         }
     }
@@ -458,15 +462,29 @@ fn an_experiment_that_hangs_costs_a_test_only_the_slice() {
     assert_eq!(error.failures()[0].property(), "asleep", "{error}");
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn an_experiment_that_aborts_costs_a_command_or_a_test_only_the_slice() {
+    for habit in ["Recurses", "Allocates"] {
+        let folder = Folder::new(&format!("experiment_{habit}"), &sleeper(habit));
+        let (code, text) = folder.run("sweep stuck.ron -n 3 --junit out.xml");
+        assert!(code == Some(1) && text.contains("is greeted false → true"), "{text}");
+        assert_eq!(text.matches("set SPLITBRAIN_EXPERIMENTS=0").count(), 1, "{text}");
+        assert!(folder.0.join("out.xml").exists());
+
+        let registry = registry();
+        let error = Sweep::text(&registry, sleeper(habit)).seeds(7..=8).run().unwrap_err();
+        assert_eq!(error.failures()[0].property(), "asleep", "{error}");
+    }
+}
+
 #[cfg(unix)]
 #[test]
-fn an_experiment_that_overflows_its_stack_is_named_and_can_be_turned_off() {
+fn a_story_says_that_its_experiments_have_aborted_or_are_turned_off() {
     let folder = Folder::new("experiment_overflow", &sleeper("Recurses"));
     let line = "run stuck.ron@7 -f json";
     let (code, text) = folder.run(line);
-    assert!(code.is_none() && text.contains("stuck@7: seed 7: stack overflow"), "{text}");
-    assert!(text.contains("an experiment for the story"), "{text}");
-    assert!(text.contains("set SPLITBRAIN_EXPERIMENTS=0"), "{text}");
+    assert!(code == Some(1) && text.contains(r#""aborts""#), "{text}");
 
     let output = folder.command(line).env("SPLITBRAIN_EXPERIMENTS", "0").output().unwrap();
     let (code, text) = flattened(&output);

@@ -18,7 +18,7 @@ mod command;
 mod experiments;
 
 pub(crate) use command::{WatchdogArguments, on_hang, watch_command};
-pub(crate) use experiments::disable_experiments_if_requested;
+pub(crate) use experiments::prepare_experiments;
 
 use super::program::is_debugging;
 use crate::{
@@ -30,7 +30,7 @@ use crate::{
         stopwatch::{Processes, Stopwatch},
         waiting::{Deadline, is_interrupted},
     },
-    scenario::slicing::set_isolator,
+    scenario::slicing::Unsliced,
 };
 use std::{
     cell::RefCell,
@@ -98,8 +98,8 @@ pub(crate) struct Watchdog {
     has_detailed_workers: bool,
     threads: Mutex<Vec<Watched>>,
     reporter: command::ReporterSlot,
-    /// Is set once an experiment has hung. Each further one could cost the whole limit again.
-    hung_experiment: OnceLock<()>,
+    /// Is set once an experiment has hung or aborted. Each further one could cost as much time again.
+    failed_experiment: OnceLock<Unsliced>,
 }
 
 struct Watched {
@@ -125,10 +125,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Watchdog {
     pub(crate) fn new(limit: Option<time::Duration>, has_detailed_workers: bool) -> Arc<Self> {
         install_fault_handler();
-        set_isolator(experiments::isolate);
         let threads = Mutex::default();
-        let (reporter, hung_experiment) = Default::default();
-        Arc::new(Self { limit, has_detailed_workers, threads, reporter, hung_experiment })
+        let (reporter, failed_experiment) = Default::default();
+        Arc::new(Self { limit, has_detailed_workers, threads, reporter, failed_experiment })
     }
 
     /// Watches the calling thread, in detail, until the result is dropped.

@@ -5,7 +5,7 @@
 
 use super::{Failure, ScenarioSource, Sweep, SweepError};
 use crate::{
-    cli::support::watchdog::{Hang, STACK_BYTES, Watchdog, disable_experiments_if_requested},
+    cli::support::watchdog::{Hang, STACK_BYTES, Watchdog, prepare_experiments},
     scenario::load::Override,
     search::{fingerprint::PANIC, summary::run_command},
 };
@@ -16,7 +16,7 @@ use std::{
 
 impl Sweep<'_> {
     pub(super) fn run_watched(&self) -> Result<(), SweepError> {
-        disable_experiments_if_requested();
+        prepare_experiments();
         let is_single_seed = self.seeds.start() == self.seeds.end();
         let watchdog = Watchdog::new(self.handler_timeout, is_single_seed);
         let registry = self.registry.copy();

@@ -3,6 +3,8 @@
 //! The tracer needs these, and the command line uses them too, on every platform.
 
 pub(crate) mod file_tree;
+#[cfg(unix)]
+pub(crate) mod forked;
 pub(crate) mod overflow;
 #[cfg_attr(not(unix), expect(dead_code, reason = "only the watchdog uses it there"))]
 pub(crate) mod stopwatch;

@@ -7,10 +7,6 @@
 //!
 //! Limits: only on Unix. The process aborts, so no report is written.
 
-/// The help for an experiment that hangs or overflows its stack.
-pub(crate) const EXPERIMENT_HELP: &str = "experiments call handlers in states that the run did not have; \
-                               set SPLITBRAIN_EXPERIMENTS=0 to do without them";
-
 #[cfg(unix)]
 pub(crate) use unix::install_fault_handler;
 
@@ -20,7 +16,6 @@ pub(crate) fn install_fault_handler() {}
 #[cfg(unix)]
 #[expect(unsafe_code, reason = "no safe API runs a signal handler on the alternate stack")]
 mod unix {
-    use super::EXPERIMENT_HELP;
     use crate::engine::sim::progress::{Place, Pulse, current_pulse};
     use std::{
         ffi::c_int,
@@ -76,12 +71,8 @@ mod unix {
             write!(line, "@{0}: seed {0}", seed.0)?;
         }
         line.write_all(b": stack overflow or invalid memory access")?;
-        match position {
-            Some(position) if position.is_in_experiment => {
-                write!(line, " in {position}\nhelp: {EXPERIMENT_HELP}")?;
-            }
-            Some(position) if position.place != Place::Unknown => write!(line, " in {position}")?,
-            _ => {}
+        if let Some(position) = position.filter(|position| position.place != Place::Unknown) {
+            write!(line, " in {position}")?;
         }
         line.write_all(b"\n")
     }

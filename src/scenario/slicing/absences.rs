@@ -16,6 +16,7 @@ use crate::{
     engine::replay::{Change, Link, inputs::Input},
     scenario::prelude::*,
 };
+use serde::{Deserialize, Serialize};
 
 /// The work for each kind of these experiments, in the units of the search. Later ones are not made.
 const WORK_MAX: u64 = 100_000;
@@ -23,7 +24,7 @@ const WORK_MAX: u64 = 100_000;
 const HOPS_MAX: usize = 3;
 
 /// A message or a timeout that would have prevented the violation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Absence {
     /// It was lost, or it had not arrived by its receiver's next turn in the slice, if there is one.
     Undelivered { send: EventId, missed_by: Option<EventId> },

@@ -1,18 +1,18 @@
-//! Lets a host make the experiments on a thread that it can abandon.
+//! Lets a host make the experiments where their failure cannot harm it.
 //!
 //! ```text
-//!   experiments ──the host's `Isolator`──▶ another thread ──▶ the slice │ no result: it hangs
+//!   experiments ──the host's `Isolator`──▶ another process ──▶ the slice │ they hang │ they abort
 //! ```
 //!
 //! A handler need not return from a state that no run has had. That must cost only the slice, and not
-//! the verdict of the run. A stack overflow still aborts the process.
+//! the verdict of the run.
 
 use super::{Sliced, Unsliced};
 use std::sync::{Arc, OnceLock};
 
-pub(crate) type Job = Arc<dyn Fn() + Send + Sync>;
-/// Calls a job at most once, and returns without it if it hangs.
-pub(crate) type Isolator = fn(&Job);
+pub(crate) type Job = Arc<dyn Fn() -> Result<Sliced, Unsliced> + Send + Sync>;
+/// Returns the result of a job, or why it has none.
+pub(crate) type Isolator = fn(&Job) -> Result<Sliced, Unsliced>;
 
 static ISOLATOR: OnceLock<Isolator> = OnceLock::new();
 
@@ -24,10 +24,8 @@ pub(crate) fn set_isolator(isolator: Isolator) {
 pub(super) fn isolated(
     experiments: impl Fn() -> Result<Sliced, Unsliced> + Send + Sync + 'static,
 ) -> Result<Sliced, Unsliced> {
-    let Some(isolator) = ISOLATOR.get() else { return experiments() };
-    let result = Arc::new(OnceLock::new());
-    let shared = Arc::clone(&result);
-    let job: Job = Arc::new(move || _ = shared.set(experiments()));
-    isolator(&job);
-    result.get().cloned().unwrap_or(Err(Unsliced::Hangs))
+    match ISOLATOR.get() {
+        Some(isolator) => isolator(&(Arc::new(experiments) as Job)),
+        None => experiments(),
+    }
 }
