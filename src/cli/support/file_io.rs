@@ -107,18 +107,39 @@ pub(crate) fn update(
     write(path, &text)
 }
 
-/// Renames a file to the first free name of `NAME.bak`, `NAME.bak2`, …, and returns that name.
-pub(crate) fn back_up(path: &Path) -> io::Result<PathBuf> {
-    for number in 1_u32.. {
-        let number = if number == 1 { String::new() } else { number.to_string() };
-        let mut name = path.as_os_str().to_owned();
-        name.push(format!(".bak{number}"));
-        if fs::symlink_metadata(&name).is_err() {
-            fs::rename(path, &name)?;
-            return Ok(name.into());
+/// Writes a file atomically, and keeps its earlier contents under the name that it returns. The file
+/// stays in place until its successor is complete.
+///
+/// # Errors
+/// Returns a message with the path and the cause. The file is then unchanged, and has no backup.
+pub(crate) fn replace(path: &Path, text: &str) -> Result<PathBuf, String> {
+    let backup = backup_path(path);
+    let copied = fs::copy(path, &backup)
+        .map_err(|error| format!("failed to keep {} as a backup: {error}", path.display()));
+    match copied.and_then(|_| write(path, text)) {
+        Ok(()) => Ok(backup),
+        Err(error) => {
+            _ = fs::remove_file(&backup);
+            Err(error)
         }
     }
-    Err(ErrorKind::AlreadyExists.into())
+}
+
+/// Moves a file that is of no further use out of the way, and returns its new name.
+pub(crate) fn back_up(path: &Path) -> io::Result<PathBuf> {
+    let backup = backup_path(path);
+    fs::rename(path, &backup).map(|()| backup)
+}
+
+/// Returns the first free name of `NAME.bak`, `NAME.bak2`, ….
+fn backup_path(path: &Path) -> PathBuf {
+    let numbers = std::iter::once(String::new()).chain((2_u64..).map(|it| it.to_string()));
+    let mut names = numbers.map(|number| {
+        let mut name = path.as_os_str().to_owned();
+        name.push(format!(".bak{number}"));
+        PathBuf::from(name)
+    });
+    names.find(|name| fs::symlink_metadata(name).is_err()).expect("the numbers do not end")
 }
 
 fn create_parent(path: &Path) -> io::Result<()> {

@@ -141,12 +141,9 @@ impl Environment<'_> {
         let would_lose = |old: Vec<u8>| !old.is_empty() && old != text.as_bytes();
         if path.is_file() && std::fs::read(path).map_or(true, would_lose) {
             let failed = |error| format!("failed to write {}: {error}", path.display());
-            let backup = path
-                .canonicalize()
-                .and_then(|file| file_io::back_up(&file).map(|backup| (file, backup)));
-            let (file, backup) = backup.map_err(failed)?;
+            let backup = file_io::replace(&path.canonicalize().map_err(failed)?, text)?;
             self.eprint(&format!("note: the previous file is kept as {}\n", backup.display()));
-            return file_io::write(&file, text);
+            return Ok(());
         }
         file_io::write(path, text)
     }

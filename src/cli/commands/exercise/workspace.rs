@@ -156,12 +156,15 @@ impl Workspace {
             if exists && fs::read(&path).is_ok_and(|current| current == text.as_bytes()) {
                 continue;
             }
-            // Even an unreadable file may contain the student's work.
-            if exists {
-                let backup = file_io::back_up(&path).map_err(failed)?;
-                lines.push(format!("saved your version as {}", backup.display()));
-            }
-            file_io::write(&path, text)?;
+            // Even an unreadable file may contain the student's work, but it can only be moved.
+            let backup = if path.is_file() && !path.is_symlink() && fs::File::open(&path).is_ok() {
+                Some(file_io::replace(&path, text)?)
+            } else {
+                let backup = exists.then(|| file_io::back_up(&path)).transpose().map_err(failed)?;
+                file_io::write(&path, text)?;
+                backup
+            };
+            lines.extend(backup.map(|it| format!("saved your version as {}", it.display())));
             lines.push(format!("restored {displayed}"));
         }
         if lines.is_empty() {
