@@ -391,6 +391,21 @@ impl FaultAction {
         )
     }
 
+    /// Returns the nodes from which it picks its target. It has none if it hits links, messages, or whichever node
+    /// has triggered it.
+    pub(crate) fn nodes(&self) -> &[NodeId] {
+        match self {
+            Self::Crash { node: FaultTarget::OneOf(nodes), .. }
+            | Self::FailForce { node: FaultTarget::OneOf(nodes), .. }
+            | Self::Pause { node: FaultTarget::OneOf(nodes), .. }
+            | Self::Slow { node: FaultTarget::OneOf(nodes), .. }
+            | Self::StallDisk { node: FaultTarget::OneOf(nodes), .. }
+            | Self::BadDisk { node: FaultTarget::OneOf(nodes), .. }
+            | Self::JumpClock { node: FaultTarget::OneOf(nodes), .. } => nodes,
+            _ => &[],
+        }
+    }
+
     /// Returns the parameters that are chosen at random when the fault is injected.
     pub(crate) fn drawn_params(&mut self) -> RandomFaultParams<'_> {
         let (target, duration) = match self {

@@ -367,6 +367,13 @@ impl Protocol for Wal {
         config.ineffective_settings()
     }
 
+    fn unreachable_properties(
+        config: &Config,
+        inputs: &ScenarioInputs<'_>,
+    ) -> Vec<UnreachableProperty> {
+        guarantees::unreachable_properties(config, inputs)
+    }
+
     fn sufficient_core(config: &Config) -> LivenessQuorum {
         config.sufficient_core()
     }

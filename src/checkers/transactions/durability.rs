@@ -15,6 +15,9 @@
 //! transaction that logged nothing is read-only and has nothing to persist. An unacknowledged
 //! commit may be lost.
 //!
+//! The restart of a participant exercises the property. So does that of a coordinator while a participant
+//! is in doubt, since a commit then survives only if that participant keeps waiting.
+//!
 //! Reading values back would need a reader in every scenario and would not identify the faulty
 //! node.
 //!
@@ -51,7 +54,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
         name: DURABILITY,
         demands: "at the end of the run, every acknowledged transaction is in the logs of all its \
                   participants",
-        exercised_by: "restarts of participants of an acknowledged transaction",
+        exercised_by: "restarts of participants of an acknowledged transaction, and of a coordinator \
+                       while a participant is in doubt",
         source: "Haerder & Reuter 1983, Principles of Transaction-Oriented Database Recovery",
     }],
     build: |text, named, catalog| {
@@ -69,6 +73,9 @@ struct Durability {
     /// The participants of acknowledged transactions. `restarts` counts their subsequent restarts.
     participants: NodeSet,
     restarts: u64,
+    /// The nodes that have decided a transaction, and their restarts while a participant was in doubt.
+    coordinators: NodeSet,
+    coordinator_restarts: u64,
     last_restart: ByNode<Option<Signal>>,
 }
 
@@ -88,6 +95,7 @@ impl Checker for Durability {
         self.faults = FaultStatus::default();
         self.txns.clear();
         (self.participants, self.restarts) = (NodeSet::EMPTY, 0);
+        (self.coordinators, self.coordinator_restarts) = (NodeSet::EMPTY, 0);
         self.last_restart.iter_mut().for_each(|boot| *boot = None);
     }
 
@@ -101,7 +109,11 @@ impl Checker for Durability {
                 self.participants = self.participants.union(txn.voters);
             }
             SignalKind::Booted(node) => {
-                self.restarts += u64::from(self.participants.contains(node));
+                if self.participants.contains(node) {
+                    self.restarts += 1;
+                } else if self.coordinators.contains(node) && self.is_any_in_doubt() {
+                    self.coordinator_restarts += 1;
+                }
                 *self.last_restart.of(node) = Some(*signal);
             }
             SignalKind::Stated(_, Fact::Decided(txn, Decision::Commit)) => {
@@ -110,7 +122,8 @@ impl Checker for Durability {
             SignalKind::Stated(_, Fact::Voted(txn, _) | Fact::Decided(txn, Decision::Abort)) => {
                 self.txns.entry_or_default(txn).is_logged = true;
             }
-            SignalKind::Stated(_, Fact::RestsOn(txn, nodes)) => {
+            SignalKind::Stated(coordinator, Fact::RestsOn(txn, nodes)) => {
+                self.coordinators.insert(coordinator);
                 let txn = self.txns.entry_or_default(txn);
                 txn.voters = txn.voters.union(nodes);
                 if txn.acknowledged.is_some() {
@@ -128,8 +141,14 @@ impl Checker for Durability {
         let violation = lost.min_by_key(|(ack, _)| signal_order(ack)).map(|(_, witness)| witness);
         let note = pluralize(acknowledged().count() as u64, "transaction", "transactions");
         let restarts = ["later restart", "later restarts"];
-        let note = and_count(note, " acknowledged, ", self.restarts, restarts);
-        vec![check_result(DURABILITY, violation, self.restarts, note + " of their participants")]
+        let mut note =
+            and_count(note, " acknowledged, ", self.restarts, restarts) + " of their participants";
+        let mut exercised = self.restarts;
+        if self.coordinator_restarts > 0 && !self.participants.is_empty() {
+            exercised += self.coordinator_restarts;
+            note += &format!(", {} of their coordinator", self.coordinator_restarts);
+        }
+        vec![check_result(DURABILITY, violation, exercised, note)]
     }
 
     fn finding(&self, _: &str, _: &Witness) -> Finding {
@@ -205,8 +224,14 @@ impl Durability {
             txns: DenseMap::new(),
             participants: NodeSet::EMPTY,
             restarts: 0,
+            coordinators: NodeSet::EMPTY,
+            coordinator_restarts: 0,
             last_restart: ByNode::default(),
         }
+    }
+
+    fn is_any_in_doubt(&self) -> bool {
+        self.txn_views.live_views().any(|(.., view)| view.yes.is_some() && view.decided.is_none())
     }
 
     /// If an acknowledged transaction was lost, returns its acknowledgement and the evidence.

@@ -143,7 +143,14 @@ fn describe_exemptions(path: &str, plan: &Plan, exemptions: &[Exemption]) -> Str
     };
     let entries: Vec<NotApplicable> = exemptions.iter().map(describe).collect();
     let lines = NotApplicable::lines(&entries);
-    lines.iter().map(|line| labelled("n/a", &format!("{path}: {line}"))).collect()
+    let text: String =
+        lines.iter().map(|line| labelled("n/a", &format!("{path}: {line}"))).collect();
+    match plan.fault_that_reaches(exemptions) {
+        Some(fault) => format!(
+            "{text}help      to test what needs a fault, add this to `faults`:\n          {fault}\n"
+        ),
+        None => text,
+    }
 }
 
 fn is_cut_off(runner: &Runner<'_>) -> bool {

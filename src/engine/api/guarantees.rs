@@ -15,7 +15,7 @@
 //! Limits: faults are identified by their names in scenario files, such as `Pause`, `Lies` or
 //! `drift_max`. `A with B` needs both. `scenario/exceptions/fault.rs` has the names.
 
-use crate::engine::events::request_kinds::RequestKind;
+use crate::{base::ids::NodeId, engine::events::request_kinds::RequestKind};
 
 /// The name for client retries in the list of faults that void a guarantee.
 pub const CLIENT_RETRIES: &str = "clients: (retry: …)";
@@ -32,6 +32,9 @@ pub(crate) const FAILED_SYNC_READ_AS_NEW: &str = "FailForce with failed_sync: Re
 
 /// A node that crashes many times in a row, as it can with chaos.
 pub(crate) const CRASH_LOOP: &str = "a crash loop";
+
+/// Faults that can lose synced data on more than one node.
+pub(crate) const LOSS_AT_TWO_NODES: &str = "Wipe, Lies or ReadAsNew at two nodes";
 
 /// Bit rot on a disk that is also full at some time.
 pub(crate) const ROT_WITH_FULL_DISK: &str = "Rots with Full";
@@ -142,6 +145,8 @@ pub struct ScenarioInputs<'a> {
     pub has_faults: bool,
     /// The kinds of request that the workload may send; empty if they are unknown.
     pub requests: &'a [RequestKind],
+    /// The nodes that the faults can restart.
+    pub(crate) restarted: &'a [NodeId],
 }
 
 /// A property that a protocol does not exercise under some settings.

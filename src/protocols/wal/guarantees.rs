@@ -6,7 +6,9 @@
 //!
 //! `tests/patterns/guarantees.rs` checks them under random settings and faults.
 
-use super::settings::{Acknowledge, Config, FailoverMode, SealPolicy, Standby, StandbyReads};
+use super::settings::{
+    Acknowledge, Config, FailoverMode, STANDBY, SealPolicy, Standby, StandbyReads,
+};
 use crate::{
     engine::api::guarantees::{
         CLIENT_RETRIES, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ROT_WITH_FULL_DISK,
@@ -228,3 +230,15 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
         ),
     ],
 };
+
+/// The restarts of a standby that never takes over test no recovery that clients can see.
+pub(super) fn unreachable_properties(
+    config: &Config,
+    inputs: &ScenarioInputs<'_>,
+) -> Vec<UnreachableProperty> {
+    if inputs.restarted != [STANDBY] || config.takeover != FailoverMode::Never {
+        return Vec::new();
+    }
+    let recovery = GUARANTEES.properties.iter().filter(|name| name.starts_with("recovery."));
+    recovery.map(|it| UnreachableProperty::certain(it, "no fault restarts the primary")).collect()
+}

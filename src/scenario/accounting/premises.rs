@@ -11,8 +11,8 @@
 //! A property that could be exercised and was not leaves a sweep inconclusive, and so does one that
 //! the user asks for by name, or a check of which no property applies.
 //!
-//! Limits: a premise is about the whole scenario. A crash of any node satisfies "needs a restart",
-//! although the property may need that of a participant.
+//! Limits: a checker's premise is about the whole scenario, so a crash of any node satisfies "needs a
+//! restart". Only the protocol can say that a property needs the restart of a certain node.
 
 use crate::{
     base::order::CollectTree as _,
@@ -96,8 +96,9 @@ impl Plan {
     pub(crate) fn exemptions(&self) -> Vec<Exemption> {
         let has_faults = !self.setup.rules.is_empty();
         let requests = &self.setup.workload.asks();
-        let unreachable =
-            self.configured.unreachable_properties(&ScenarioInputs { has_faults, requests });
+        let restarted = &self.restarted_nodes();
+        let inputs = ScenarioInputs { has_faults, requests, restarted };
+        let unreachable = self.configured.unreachable_properties(&inputs);
 
         let mut all = Vec::new();
         for (check, checker) in self.checks.iter().zip(self.checkers()) {
@@ -196,6 +197,34 @@ impl Plan {
             }
         };
         vec![(reason.to_owned(), Proof::Text)]
+    }
+
+    fn restarted_nodes(&self) -> Vec<NodeId> {
+        let rules: Vec<_> = self.setup.rules.iter().filter(|rule| may_restart(rule)).collect();
+        let may_hit = |rule: &FaultRule, node: &NodeId| {
+            let targets = rule.what.nodes();
+            targets.is_empty() || targets.contains(node)
+        };
+        let nodes = (0..self.catalog.nodes.len() as u16).map(NodeId);
+        nodes.filter(|node| rules.iter().any(|rule| may_hit(rule, node))).collect()
+    }
+
+    /// Returns a fault rule that would reach those of these properties which lack only a fault.
+    pub(crate) fn fault_that_reaches(&self, exemptions: &[Exemption]) -> Option<String> {
+        let checkers = self.checkers();
+        let needs_fault = |exemption: &Exemption| {
+            let mut premises = checkers.iter().zip(&self.checks).flat_map(|(checker, check)| {
+                let is_own = check.properties.iter().any(|it| it.name == exemption.property);
+                if is_own { checker.premises(exemption.property) } else { &[] }
+            });
+            premises.any(|premise| *premise != Premise::NoFault)
+        };
+        let end = self.setup.heal_at.unwrap_or(self.setup.end).min(self.setup.until);
+        exemptions.iter().any(needs_fault).then(|| {
+            format!(
+                r#"(id: "restart", when: Times(count: (2, 4), within: ("0s", "{end}")), do: Crash(node: Any, down: "10ms..100ms"))"#
+            )
+        })
     }
 
     /// Returns whether the only cause of a restart is one scripted crash.

@@ -11,7 +11,7 @@
 
 use crate::{
     engine::{
-        api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP},
+        api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP, LOSS_AT_TWO_NODES},
         faults::{FaultClass, FaultRule},
         network::Link,
         sim::clock::ClockSkew,
@@ -41,6 +41,8 @@ pub(crate) enum FaultPart {
     PermanentCrash,
     /// Chaos crashes a node many times in a row.
     CrashLoop,
+    /// The rules can make more than one node lose synced data.
+    LossAtTwoNodes,
     FailedSync(FailedSync),
     ClientRetries,
     ClientLoss,
@@ -60,6 +62,7 @@ impl ExceptionFault {
             CLIENT_RETRIES => vec![FaultPart::ClientRetries],
             CLIENT_LOSS => vec![FaultPart::ClientLoss],
             CRASH_LOOP => vec![FaultPart::CrashLoop],
+            LOSS_AT_TWO_NODES => vec![FaultPart::LossAtTwoNodes],
             _ => super::words(name).filter_map(FaultPart::named).collect(),
         };
         Self { parts }
@@ -155,6 +158,7 @@ impl FaultPart {
                 let drawn = &setup.rules[setup.written_rules().len()..];
                 setup.ablated == 0 && drawn.iter().any(|it| Self::Class(CRASHES).is_injected_by(it))
             }
+            Self::LossAtTwoNodes => may_lose_data_at_two_nodes(setup),
             Self::FailedSync(result) => setup.geometry.failed_sync == result,
             Self::ClientRetries => !setup.manners.pauses.is_empty(),
             Self::ClientLoss => setup.client_link.loss != Probability::NEVER,
@@ -168,6 +172,17 @@ impl FaultPart {
             Self::ClientClockOffset => !setup.client_offset_max.is_zero(),
         }
     }
+}
+
+fn may_lose_data_at_two_nodes(setup: &RunSetup) -> bool {
+    let loses_data = |rule: &&FaultRule| match rule.what.fault_class() {
+        FaultClass::Wipe | FaultClass::Lie => true,
+        FaultClass::FailForce => setup.geometry.failed_sync == FailedSync::ReadAsNew,
+        _ => false,
+    };
+    let mut targets = setup.rules.iter().filter(loses_data).map(|rule| rule.what.nodes());
+    let Some(first) = targets.next() else { return false };
+    first.len() != 1 || targets.any(|other| other != first)
 }
 
 #[cfg(test)]
