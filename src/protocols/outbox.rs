@@ -444,6 +444,7 @@ impl Protocol for Outbox {
     fn declarations(config: &Config) -> Declarations {
         Declarations {
             heartbeat: config.heartbeat(),
+            symptoms: guarantees::SYMPTOMS,
             caption: Some(captions::caption),
             steps: Vec::from_iter(config.takeover_after.map(|_| takeover::BACK_OFF)),
             ..crate::vocabulary::declare_in(crate::vocabulary::sentences::OUTBOX, events::OUTBOX)

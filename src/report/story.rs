@@ -63,11 +63,11 @@ use super::{
 use crate::{
     base::{ids::Seed, symbol::Symbol},
     checkers::{CheckResult, Witness},
-    engine::observe::trace::Recording,
+    engine::{api::guarantees::Exception, observe::trace::Recording},
     report::{
         causality::{
             self,
-            graph::Slice,
+            graph::{Slice, Vertex},
             protocol::{Method, ProtocolGraph},
             system::{
                 SystemGraph,
@@ -171,6 +171,21 @@ pub(crate) fn involved(run: &Run, property: &str) -> (Vec<Symbol>, Vec<&'static 
     (circumstances.handlers, roles)
 }
 
+/// Returns the exceptions to a protocol's guarantee of a property that the story of its violation names.
+pub(crate) fn explaining_exceptions(run: &Run, property: &str) -> Vec<Exception> {
+    let result = run.judgements.iter().find(|result| result.property == property);
+    let Some(Verdict::Violated(witness)) = result.map(|result| &result.verdict) else {
+        return Vec::new();
+    };
+    if run.finding(property).setup.is_empty() {
+        return Vec::new();
+    }
+    let faults = causality::faults::Faults::of(run);
+    let Draft { circumstances, .. } = Draft::of(run, &faults, property, witness);
+    let named = circumstances.settings(run, property).filter_map(|setting| setting.exception);
+    named.filter(|exception| exception.breaks.contains(&property)).collect()
+}
+
 impl<'a> Draft<'a> {
     pub(crate) fn of(
         run: &'a Run,
@@ -225,14 +240,19 @@ impl<'a> Draft<'a> {
         let run = wording.run;
         let is_scripted = run.details.is_scripted;
         let mut offered = std::mem::take(&mut self.candidates);
-        match wanted {
-            Faults::Except(unneeded) => offered.extend(needed::faults(wording, unneeded)),
-            Faults::Nearby if is_scripted => offered.extend(needed::faults(wording, &[])),
-            Faults::Nearby => {
-                let faults = needed::few_faults(wording).into_iter();
-                offered.extend(faults.filter(|fault| fault.step.at <= self.last_cause_at));
-            }
+        let mut faults = match wanted {
+            Faults::Except(unneeded) => needed::faults(wording, unneeded),
+            Faults::Nearby if is_scripted => needed::faults(wording, &[]),
+            Faults::Nearby => needed::few_faults(wording),
+        };
+        // Shrinking has shown that each fault of a script is needed.
+        if let Some(graph) = self.graph.as_ref().filter(|_| !is_scripted) {
+            faults.retain(|fault| match fault.vertices.first() {
+                Some(&Vertex::Fault(index)) => graph.may_be_cause(&graph.faults.all[index]),
+                _ => true,
+            });
         }
+        offered.extend(faults);
         if is_scripted {
             offered.extend(needed::requests(wording, &offered));
         }

@@ -448,6 +448,13 @@ impl Runner<'_> {
                         let crashes = self.simulation.counters().nodes.crashes;
                         finding.setup = self.plan.setup_of(result.property, &self.rules(), crashes);
                     }
+                    let events = self.simulation.counters().events;
+                    let violation = (result.property, &*witness);
+                    if !finding.setup.is_empty()
+                        && self.plan.is_explained_by_steps((&self.setup, seed), violation, events)
+                    {
+                        finding.setup.clear();
+                    }
                     details.findings.push((result.property, finding));
                 }
             }

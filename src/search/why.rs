@@ -4,7 +4,7 @@
 //!   scenario@seed ─┬─ without a fault, loss or delay ──▶ holds │ still violated │ fails otherwise
 //!                  ├─ with a shorter fault ────────────▶ a threshold, for this seed
 //!                  └─ with a step, a repair, a setting ─▶ holds ──other seeds, other faults──▶
-//!                                                         a fix │ a limit │ rarer │ rejected
+//!                                                         a fix │ a mitigation │ rejected
 //! ```
 //!
 //! Every experiment is a list of `--set` overrides on the original scenario and seed, so a user can
@@ -23,7 +23,6 @@ mod causes;
 mod change;
 mod confirm;
 mod descriptions;
-mod exception_faults;
 mod experimenter;
 mod other_targets;
 mod rates;
@@ -36,15 +35,13 @@ mod workloads;
 use self::{candidates::Candidates, change::Caveat, confirm::Confirmer};
 use crate::{
     base::{order::Order as _, symbol::Symbol},
+    engine::api::guarantees::Exception,
     search::fingerprint::Fingerprint,
 };
 
 pub(crate) use self::{
     change::Change,
-    confirm::{
-        Baseline, FixStatus, FixValidation, GuardWriter, KeptException, NearBaseline,
-        sets_of_design,
-    },
+    confirm::{Baseline, FixStatus, FixValidation, GuardWriter, NearBaseline, sets_of_design},
     experimenter::{CommandResult, Evidence, Experimenter, FailingRun, Observation, Scope, Seeds},
     rates::{FAILURES_MIN, RateEffect, Rates},
 };
@@ -68,9 +65,12 @@ fn fault_path(index: usize, id: &str) -> String {
     }
 }
 
-/// The parts of a system that the slice of its failure contains.
+/// What the story of the failure has found.
 #[derive(Default)]
 pub(crate) struct Involved {
+    /// The exceptions to a protocol's guarantees that explain it.
+    pub(crate) exceptions: Vec<Exception>,
+    /// The parts of a system that its slice contains.
     pub(crate) handlers: Vec<Symbol>,
     pub(crate) roles: Vec<&'static str>,
 }
@@ -134,7 +134,8 @@ pub(crate) struct Explanation {
 impl Explanation {
     /// Returns the baseline, if too few of its seeds and near runs fail to tell a fix from chance.
     pub(crate) fn too_rare(&self) -> Option<&Baseline> {
-        self.baseline.as_ref().filter(|it| it.is_rare() && self.near.is_none())
+        let is_open = self.near.is_none() && self.best_repair().is_none();
+        self.baseline.as_ref().filter(|it| it.is_rare() && is_open)
     }
 
     /// Returns the change that removes most failures, among those that leave some.
@@ -157,6 +158,7 @@ impl Explanation {
         });
         repairs.min_by_key(|(fix, confirmation)| RepairRank {
             status: confirmation.status,
+            keeps_omitted_steps: !fix.change.restores_step(),
             fails_under_load: !confirmation.holds_under_load(),
             kept_exceptions: confirmation.exceptions.len(),
             has_idle_fault: confirmation.has_idle_fault,
@@ -171,6 +173,7 @@ impl Explanation {
 #[expect(clippy::struct_excessive_bools, reason = "the keys of an order")]
 struct RepairRank {
     status: FixStatus,
+    keeps_omitted_steps: bool,
     fails_under_load: bool,
     kept_exceptions: usize,
     has_idle_fault: bool,
@@ -187,10 +190,11 @@ pub(crate) fn explain(
     experimenter.allow_percent(CAUSES_SHARE);
     let mut causes = causes::find_causes(&mut experimenter);
     let unneeded_rules = causes::unneeded_rules(&mut experimenter, &causes);
+    let needed_faults = causes::needed_faults(&experimenter, &causes);
 
     let relevance = relevance::Relevance::of(&experimenter, &causes, &involved);
     let found = Candidates::of(&experimenter.failing, &relevance);
-    let mut confirmer = Confirmer::new(involved.handlers, write_guard);
+    let mut confirmer = Confirmer::new(involved, needed_faults, write_guard);
     let candidates = find_fixes(&mut experimenter, &mut confirmer, &found);
 
     experimenter.allow_percent(100);
@@ -228,8 +232,16 @@ fn find_fixes(
         experimenter.allow_half_of_the_rest();
         let mut tried = try_new(experimenter, tier.clone(), &mut designs);
         add_follow_ups(experimenter, found, &mut tried);
+        confirmer.keep_needed_faults(experimenter, &mut tried);
         confirmer.confirm_all(experimenter, &mut tried);
         candidates.extend(tried);
+        if !confirmer.has_fix() {
+            experimenter.allow_percent(SEARCH_SHARE);
+            let pairs = confirmer.complete_mitigations(&experimenter.failing, &candidates);
+            let mut tried = try_new(experimenter, pairs, &mut designs);
+            confirmer.confirm_all(experimenter, &mut tried);
+            candidates.extend(tried);
+        }
 
         // The many numbers of the last tier may use up the budget, so the others are ranked before it.
         if index > 0 && !confirmer.has_fix() {

@@ -5,8 +5,8 @@
 //!   swarms without a step ───┼──▶ Failure ────┼─▶ diagrams   draw causes above their effects
 //!   systems with planted bugs┘                ├─▶ guards     fail with the bug, and pass after a repair
 //!                                             ├─▶ near runs  pass with a repair, or under a guarantee
-//!                                             ├─▶ fixes      have met the faults of their exceptions
-//!                                             ├─▶ shrinking  keeps the system under test
+//!                                             ├─▶ fixes      lift the exception that the story names
+//!                                             ├─▶ shrinking  keeps the system under test, and the cause
 //!                                             └─▶ repairs    that `why` confirms hold on other seeds
 //! ```
 //!
@@ -90,6 +90,9 @@ fn check(entry: &Entry, failure: &Failure<'_>) -> Outcome {
         let shrunk_run = CapturedRun::of(&shrunk, Seed(1), &shrink_design::catch).run;
         breaches.extend(stories::invented_steps(&shrunk_run));
         breaches.extend(stories::untold_events(&shrunk_run));
+        if original.setup.ablated != 0 {
+            breaches.extend(guarantees::outlasts_repair((&entry.text, failure.seed), &text));
+        }
         if matches!(entry.origin, Origin::Shipped | Origin::RepairedSystem(_)) {
             let audit = shrink_design::Audit {
                 registry: &Registry::built_in(),
@@ -115,7 +118,7 @@ fn check(entry: &Entry, failure: &Failure<'_>) -> Outcome {
             planted.repairs.iter().any(|repair| first.contains(repair))
         }
     };
-    breaches.extend(guarantees::untried_exceptions(entry, failure));
+    breaches.extend(guarantees::fixes_under_exceptions(entry, failure));
     let mut designs = Vec::from_iter(entry.case.repairs.first().cloned());
     designs.extend(guarantees::covered_designs(entry, failure));
     Outcome {

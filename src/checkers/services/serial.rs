@@ -197,7 +197,7 @@ impl Checker for Serial {
             names: names.collect(),
             setup: repair
                 .map(|repair| format!("The usual repair: {repair}."))
-                .map(|sentence| PermittingSetting { sentence, symptom: None })
+                .map(|sentence| PermittingSetting { exception: None, sentence, symptom: None })
                 .into_iter()
                 .collect(),
             account: explanation.and_then(Explanation::account),

@@ -82,15 +82,17 @@ pub struct Declarations {
 /// trace will do. Unlike that text, a caption need not tell all payloads apart.
 pub(crate) type Captioner = fn(&dyn std::any::Any, &[String]) -> Option<String>;
 
-/// A kind of wrong read that a story can show.
+/// What a story can show of the way in which a property has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Symptom {
-    /// It reached no node that had an acknowledged write.
+    /// A read reached no node that had an acknowledged write.
     MissedWrite,
     /// A node had ignored an acknowledged write in favour of an earlier one.
     DiscardedWrite,
-    /// It missed an unfinished write that an earlier read had seen.
+    /// A read missed an unfinished write that an earlier one had seen.
     ReadInversion,
+    /// A node had dropped state that was still needed.
+    Expiry,
 }
 
 /// The timing of a failure detector whose false suspicions need not violate any property.

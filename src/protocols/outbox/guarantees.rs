@@ -11,6 +11,7 @@ use super::settings::{
     AckPolicy, Config, Cursor, DualOrder, Publish, RelayAssignment, SlowTransactions,
 };
 use crate::{
+    engine::api::declarations::Symptom,
     engine::api::guarantees::{
         CLIENT_RETRIES, CRASH_LOOP, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence,
     },
@@ -22,6 +23,11 @@ use crate::{
         prelude::*,
     },
 };
+
+const EXPIRED_AND_STORED_TWICE: &str = "broker: (retention: any but Forever, unread: Drop), and \
+                                        producers: Plain, sessions: EndWithCrash or relays: 2 or more";
+
+pub(super) const SYMPTOMS: &[(&str, Symptom)] = &[(EXPIRED_AND_STORED_TWICE, Symptom::Expiry)];
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
     properties: &[
@@ -159,7 +165,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| drops_unread_events(config) && may_store_twice(config),
             Exception {
                 breaks: &["publication.order"],
-                settings: "broker: (retention: any but Forever, unread: Drop), and producers: Plain, sessions: EndWithCrash or relays: 2 or more",
+                settings: EXPIRED_AND_STORED_TWICE,
                 faults: &[],
                 why: "If an event expires unread and the broker stores it again, the consumer gets \
                       it after later ones.",

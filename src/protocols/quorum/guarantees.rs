@@ -10,21 +10,27 @@ use super::settings::{Config, Order, QuorumKind, ReadRepair};
 use crate::{
     engine::api::{
         declarations::Symptom,
-        guarantees::{CLIENT_RETRIES, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
+        guarantees::{
+            CLIENT_RETRIES, FAILED_SYNC_READ_AS_NEW, LOSS_AT_TWO_NODES, ViolationEvidence,
+        },
     },
     protocols::prelude::*,
 };
 
-const NO_OVERLAP: &str = "r + w <= n or w <= n / 2";
+const NO_OVERLAP: &str = "r + w <= n";
 const SLOPPY: &str = "quorum: Sloppy";
-const NO_WRITE_BACK: &str = "read_repair: any but On";
+const NO_WRITE_BACK: &str = "read_repair: any but On, and r below n";
 const NO_VERSION_QUERY: &str = "order: any but Query";
+const TOMBSTONES_EXPIRE: &str = "tombstone_life: …";
+
+const LOST_WRITE: &str = "The replicas that two quorums share may have lost the write.";
 
 pub(super) const SYMPTOMS: &[(&str, Symptom)] = &[
     (NO_OVERLAP, Symptom::MissedWrite),
     (SLOPPY, Symptom::MissedWrite),
     (NO_WRITE_BACK, Symptom::ReadInversion),
     (NO_VERSION_QUERY, Symptom::DiscardedWrite),
+    (TOMBSTONES_EXPIRE, Symptom::Expiry),
 ];
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
@@ -58,7 +64,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |config| !config.are_quorums_large_enough(),
+            |config| config.overlap() == 0,
             Exception {
                 breaks: &["linearizable"],
                 settings: NO_OVERLAP,
@@ -79,7 +85,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |config| config.read_repair() != ReadRepair::On,
+            |config| config.read_repair() != ReadRepair::On && config.r() < u32::from(config.n),
             Exception {
                 breaks: &["linearizable"],
                 settings: NO_WRITE_BACK,
@@ -101,16 +107,38 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |_| true,
-            Exception::with(
-                &["Wipe", "Lies", FAILED_SYNC_READ_AS_NEW],
-                &["linearizable"],
-                "The only replica that two quorums share may have lost the write.",
-                &[
+            |config| config.tombstone_life.is_some(),
+            Exception {
+                breaks: &["linearizable"],
+                settings: TOMBSTONES_EXPIRE,
+                faults: &[],
+                why: "Once a tombstone has expired, a replica that missed the deletion brings the \
+                      value back.",
+                shown: ViolationEvidence::By(&["quorum/an_expired_tombstone_lets_a_value_rise@1"]),
+            },
+        ),
+        (
+            |config| !survives_one_loss(config),
+            Exception {
+                breaks: &["linearizable"],
+                settings: "any but (r + w > n + 1, read_repair: On)",
+                faults: &["Wipe", "Lies", FAILED_SYNC_READ_AS_NEW],
+                why: LOST_WRITE,
+                shown: ViolationEvidence::By(&[
                     "quorum/wiped_disk_breaks_intersection@1",
                     "quorum/a_lying_disk_breaks_intersection@1",
-                ],
-            ),
+                ]),
+            },
+        ),
+        (
+            survives_one_loss,
+            Exception {
+                breaks: &["linearizable"],
+                settings: "r + w > n + 1, read_repair: On",
+                faults: &[LOSS_AT_TWO_NODES],
+                why: LOST_WRITE,
+                shown: ViolationEvidence::By(&["quorum/two_wiped_disks_break_a_larger_overlap@1"]),
+            },
         ),
         (
             |_| true,
@@ -123,3 +151,8 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
         ),
     ],
 };
+
+/// Returns whether every value that a client has seen is on two replicas of any read quorum.
+fn survives_one_loss(config: &Config) -> bool {
+    config.overlap() >= 2 && config.read_repair() == ReadRepair::On
+}

@@ -246,15 +246,14 @@ impl Config {
         }
     }
 
-    /// Whether a write quorum is large enough to overlap every read quorum and every other one.
-    pub(super) fn are_quorums_large_enough(&self) -> bool {
-        let n = u32::from(self.n);
-        self.r() + self.w() > n && self.w() > n / 2
+    /// Returns the number of home replicas that any read quorum shares with any write quorum.
+    pub(super) fn overlap(&self) -> u32 {
+        (self.r() + self.w()).saturating_sub(self.n.into())
     }
 
     /// Whether every read quorum shares a replica with every write quorum.
     pub(super) fn quorums_intersect(&self) -> bool {
-        self.r() + self.w() > u32::from(self.n) && self.quorum == QuorumKind::Strict
+        self.overlap() > 0 && self.quorum == QuorumKind::Strict
     }
 
     /// Returns the number of replicas. Their node ids precede those of the coordinators.

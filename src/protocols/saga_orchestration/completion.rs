@@ -69,7 +69,30 @@ impl Orchestrator {
     /// Suspends a saga until an operator decides. The client gets no response.
     pub(super) fn park(&mut self, saga: Saga, ctx: &mut Ctx<'_>) {
         ctx.cancel_timer(Timer::SagaTimeout(saga.number));
+        if ctx.is_noting()
+            && let Some(blocked) = self.blocked_compensation(&saga)
+        {
+            let text = format!("could not finish saga {}: {blocked}", saga.number);
+            ctx.note(|| Work::remark_on(saga.number as u32, text));
+        }
         self.force_progress(Step::ForceEnd, saga, Some(SagaOutcome::Parked), ctx);
+    }
+
+    /// Describes the last completed step that stays in effect because a later one is not yet undone.
+    pub(super) fn blocked_compensation(&self, saga: &Saga) -> Option<String> {
+        if saga.course == Direction::Forward {
+            return None;
+        }
+        let is_due = |step: &u16| {
+            self.plan.step(*step).kind == StepKind::Compensable
+                && matches!(saga.step_state(*step), StepState::Done | StepState::Called)
+        };
+        let blocked = self.plan.step_ids().filter(is_due).filter_map(|step| {
+            let blocking = self.plan.successors(step).find(is_due)?;
+            Some([step, blocking].map(|it| &self.plan.step(it).name))
+        });
+        let [step, blocking] = blocked.last()?;
+        Some(format!("the compensation of `{step}` is blocked behind that of `{blocking}`"))
     }
 
     /// Applies an operator's decision to a suspended saga.

@@ -6,7 +6,7 @@
 //!
 //! `tests/patterns/guarantees.rs` checks them under random settings and faults.
 
-use super::settings::{Config, Recovery, Update};
+use super::settings::{Config, Lock, Recovery, Update};
 use crate::{
     engine::api::guarantees::{DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
     protocols::{
@@ -66,10 +66,10 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |config| config.update == Update::BeforeImage,
+            |config| config.update == Update::BeforeImage && config.lock != Lock::Semantic,
             Exception {
                 breaks: &["saga.balance"],
-                settings: "update: BeforeImage",
+                settings: "update: BeforeImage, lock: any but Semantic",
                 faults: &[],
                 why: "A compensation that restores the previous value overwrites the updates of \
                       other sagas.",

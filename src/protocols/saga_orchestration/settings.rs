@@ -234,6 +234,10 @@ crate::settings! {
 pub(super) const ALTERNATIVES: &[Alternative] = &[
     Alternative { settings: &[("lock", "Semantic")], called: "a semantic lock" },
     Alternative { settings: &[("update", "Commutative")], called: "commutative updates" },
+    Alternative {
+        settings: &[("compensation.attempts_max", "65535")],
+        called: "no limit on the attempts of a compensation",
+    },
     Alternative { settings: &[("recovery", "Forward")], called: "forward recovery" },
     Alternative { settings: &[("recovery", "Backward")], called: "backward recovery" },
 ];

@@ -40,7 +40,7 @@ use super::{
 };
 use crate::{
     checkers::{Citation, FindingKind, Witness},
-    engine::events::operations::OpOutcome,
+    engine::events::{facts::Fact, operations::OpOutcome},
     report::causality::prelude::*,
     scenario::{
         run::PANIC,
@@ -140,6 +140,7 @@ impl<'a> ProtocolGraph<'a> {
             graph.is_waiting |= !matches!(ending, Some((_, OpOutcome::Ok(_))));
             graph.horizon = graph.horizon.max(ending.map_or(Time::MAX, |(at, _)| at));
         }
+        graph.horizon = graph.horizon.max(graph.end_of_cited_transactions());
         graph.subjects = graph.cited_subjects();
         graph.series = graph.series_of_slice();
         if kind == FindingKind::Unfinished {
@@ -148,10 +149,11 @@ impl<'a> ProtocolGraph<'a> {
         graph
     }
 
-    /// Returns the time after which no fault can be a cause. Only an invariant is sure to cite the
-    /// moment of its violation.
+    /// Returns the time after which no fault can be a cause. Only an invariant, and a violation that
+    /// a replay up to its evidence has shown, are sure to cite their moment.
     pub(crate) const fn last_cause_at(&self) -> Time {
-        if self.is_invariant && !self.is_waiting { self.horizon } else { Time::MAX }
+        let cites_moment = self.is_invariant || self.is_sliced();
+        if cites_moment && !self.is_waiting { self.horizon } else { Time::MAX }
     }
 
     /// Returns the steps of a violation, and how they were selected.
@@ -231,6 +233,24 @@ impl<'a> ProtocolGraph<'a> {
             _ if self.turns.statement(signal).is_some() => Some(Vertex::Fact(signal)),
             _ => Some(Vertex::Citation(index)),
         }
+    }
+
+    /// Returns when the last node first decided a transaction whose staged write is cited. Only the
+    /// decisions make such a write count.
+    fn end_of_cited_transactions(&self) -> Time {
+        let staged = self.cited.iter().filter_map(|vertex| match *vertex {
+            Vertex::Fact(signal) => match self.statement(signal).fact {
+                Fact::Stages { txn, .. } => Some(txn),
+                _ => None,
+            },
+            _ => None,
+        });
+        let staged: Vec<_> = staged.collect();
+        let mut known = Set::new();
+        let decisions = self.turns.statements.iter().filter(|it| {
+            matches!(it.fact, Fact::Decided(txn, _) if staged.contains(&txn) && known.insert((it.node, txn)))
+        });
+        decisions.map(|decision| decision.at).max().unwrap_or(Time::ZERO)
     }
 
     fn cited_subjects(&self) -> Set<Subject> {

@@ -21,10 +21,13 @@ use crate::{
         text::{plural::plural, sanitize::sanitize, wrap::wrap},
     },
     checkers::{Verdict, support::wording::round_times},
-    engine::events::{facts::Fact, signal::SignalKind},
+    engine::{
+        api::guarantees::Exception,
+        events::{facts::Fact, signal::SignalKind},
+    },
     report::{
         failure_summary::{how_decision_was_learned, summary_of},
-        story::involved,
+        story::{explaining_exceptions, involved},
     },
     scenario::{load::rewrite, write::comment},
     search::{
@@ -32,8 +35,7 @@ use crate::{
         why::{
             self, Baseline, CounterfactualKind, CounterfactualOutcome, Evidence, Experiment,
             Experimenter, Explanation, FAILURES_MIN, FailingRun, FixStatus, FixValidation,
-            GuardWriter, Involved, KeptException, NearBaseline, Override, RateEffect, Rates, Scope,
-            Seeds,
+            GuardWriter, Involved, NearBaseline, Override, RateEffect, Rates, Scope, Seeds,
         },
     },
 };
@@ -74,7 +76,8 @@ pub(crate) fn explain(
 ) -> Explanation {
     let FailingRun { captured, target, .. } = experimenter.failing;
     let (handlers, roles) = involved(&captured.run, &target.property);
-    why::explain(experimenter, Involved { handlers, roles }, write_guard)
+    let exceptions = explaining_exceptions(&captured.run, &target.property);
+    why::explain(experimenter, Involved { exceptions, handlers, roles }, write_guard)
 }
 
 /// The result of `why`, with everything needed to print it.
@@ -228,8 +231,8 @@ impl Report<'_> {
              needs {FAILURES_MIN}.\n"
         );
         for (candidate, confirmation) in self.shown_candidates() {
-            let is_open_choice =
-                candidate.change.series.is_none() && confirmation.status == FixStatus::Unconfirmed;
+            let is_open_choice = candidate.change.series.is_none()
+                && matches!(confirmation.status, FixStatus::Unconfirmed | FixStatus::Mitigation);
             if candidate.change.kind == CounterfactualKind::Restored || is_open_choice {
                 text += &self.fix_entry(candidate, confirmation);
             }
@@ -328,7 +331,7 @@ impl Report<'_> {
             text += &format!("    near runs: {}\n", self.repeat(candidate, near).annotated());
         }
         for kept in &confirmation.exceptions {
-            let line = describe_exception(kept, confirmation.status);
+            let line = describe_exception(kept);
             text.extend(
                 wrap(&sanitize(&line), SUMMARY_WIDTH).iter().map(|line| format!("    {line}\n")),
             );
@@ -427,7 +430,9 @@ impl Report<'_> {
         for (candidate, confirmation) in all {
             let is_repeated = shown.iter().any(|it| choices(it.0).eq(choices(candidate)));
             let room = match confirmation.status {
-                FixStatus::Fixes | FixStatus::Limit | FixStatus::Rarer => FIXES_MAX,
+                FixStatus::Fixes | FixStatus::Limit | FixStatus::Mitigation | FixStatus::Rarer => {
+                    FIXES_MAX
+                }
                 _ => CANDIDATES_MIN,
             };
             let is_step = candidate.change.kind == CounterfactualKind::Restored;
@@ -458,6 +463,7 @@ impl Report<'_> {
             Some(FixStatus::Fixes) => "Fixes",
             Some(FixStatus::Limit) => "Found no fix for every workload",
             Some(FixStatus::Unconfirmed) => "Found no confirmed fix",
+            Some(FixStatus::Mitigation) => "Found no fix, only a mitigation",
             Some(_) => "Found no fix",
         };
         format!("\n{title}{}:\n", self.baseline())
@@ -517,15 +523,24 @@ impl Report<'_> {
                     Some(Seeds::UpTo(runs)) => format!(" and {}", plural(runs, "near run")),
                     _ => String::new(),
                 };
-                format!("fixed in all {}{}{varied}", self.seed_count(seeds), near)
+                let seeds = match evidence.scope {
+                    Scope::Original => plural(seeds, "seed") + " of the original",
+                    Scope::Given | Scope::Near => self.seed_count(seeds),
+                };
+                format!("fixed in all {seeds}{near}{varied}")
             }
-            (FixStatus::Fixes | FixStatus::Unconfirmed, _) => "unconfirmed".to_owned(),
+            (FixStatus::Fixes, Seeds::One(_)) => "fixes this failure".to_owned(),
+            (FixStatus::Unconfirmed, _) => "unconfirmed".to_owned(),
             (FixStatus::Limit, _) => "a limit".to_owned(),
+            (FixStatus::Mitigation, _) => "a mitigation".to_owned(),
             (FixStatus::Rarer, _) => "makes the failure rarer".to_owned(),
             (FixStatus::OnlyThisSeed, _) => "not a fix".to_owned(),
             (FixStatus::Rejected, _) => "rejected".to_owned(),
         };
-        let remarks = [conclusion, reason.clone()].into_iter().chain(self.how(candidate));
+        let cut =
+            confirmation.needs_budget.then(|| format!("{} cut its tests short", self.limit()));
+        let remarks =
+            [conclusion, reason.clone()].into_iter().chain(cut).chain(self.how(candidate));
         remarks.filter(|remark| !remark.is_empty()).collect::<Vec<_>>().join("; ")
     }
 
@@ -583,23 +598,14 @@ fn choices(experiment: &Experiment) -> impl Iterator<Item = (&str, Option<&str>)
 }
 
 /// Describes an exception to the protocol's guarantees that a change keeps.
-fn describe_exception(
-    KeptException { exception, tried }: &KeptException,
-    status: FixStatus,
-) -> String {
+fn describe_exception(exception: &Exception) -> String {
     let condition = exception.condition();
     let is_one_setting = !condition.contains([',', '(']);
     let when = match condition.split_once(": any but ").filter(|_| is_one_setting) {
         Some((setting, value)) => format!("unless `{setting}` is `{value}`"),
         None => format!("with `{condition}`"),
     };
-    let mut line = format!("not guaranteed {when}. {}", exception.why);
-    let untried: Vec<&str> =
-        exception.faults.iter().copied().filter(|it| !tried.contains(it)).collect();
-    if status == FixStatus::Fixes && !untried.is_empty() {
-        line += &format!(" Not tried with {}.", untried.join(" or "));
-    }
-    line
+    format!("not guaranteed {when}. {}", exception.why)
 }
 
 fn effect(cause: &Experiment) -> RateEffect {

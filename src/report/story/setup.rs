@@ -1,14 +1,14 @@
 //! Chooses what a story says about the scenario's settings.
 //!
 //! ```text
-//!   disabled safeguards of the property ──none──▶ the unmet conditions of its guarantee
+//!   the omitted steps behind the violation, and the exceptions to its guarantee that explain it
 //!   a system's caveats whose occasion is in the story
 //! ```
 //!
 //! The steps show what happened, and the setup why the design allowed it.
 //!
-//! Limits: a sentence states a setting that permits the violation, and no rerun confirms it. Only
-//! the advice on a database's choices is left out if the violation also occurs without them.
+//! Limits: a sentence states a setting that permits the violation. A rerun only rules out the exceptions
+//! if the omitted steps explain it, and a database's choices if it also occurs without them.
 
 use crate::{
     base::{order::Order as _, symbol::Symbol},
@@ -45,7 +45,7 @@ pub(super) struct Circumstances {
     harms: Vec<Harm>,
     /// Sentences about the choices that the seed has made for a database.
     choices: Vec<String>,
-    /// The kind of wrong read in the slice of a protocol.
+    /// The symptom in the slice of a protocol.
     symptom: Option<Symptom>,
 }
 
@@ -63,22 +63,13 @@ pub(super) fn of(run: &Run, property: &str, slice: &Slice, system: &Circumstance
     let mut sentences: Vec<String> = guards.map(|(_, step)| safeguard(step)).collect();
     if sentences.is_empty() {
         sentences.extend(omitted().filter(|it| is_in_slice(it.0)).map(|(_, step)| safeguard(step)));
-        sentences.extend(settings_behind(system.symptom, &run.finding(property).setup));
     }
+    sentences.extend(system.settings(run, property).map(|setting| setting.sentence.clone()));
     if !run.details.violated_without_choices.contains(&property) {
         sentences.extend(system.choices.iter().cloned());
     }
     sentences.extend(system.caveats(run));
     sentences.iter().take(SENTENCES_MAX).map(|sentence| sanitize(sentence)).collect()
-}
-
-/// Returns the sentences about the settings that permit a violation. If some of them permit the symptom
-/// that the story shows, those that only permit other symptoms are left out.
-fn settings_behind(symptom: Option<Symptom>, all: &[PermittingSetting]) -> Vec<String> {
-    let is_explained = symptom.is_some() && all.iter().any(|it| it.symptom == symptom);
-    let kept =
-        all.iter().filter(|it| !is_explained || it.symptom.is_none() || it.symptom == symptom);
-    kept.map(|setting| setting.sentence.clone()).collect()
 }
 
 /// Describes an omitted step by the first sentence of its documentation, or else by its name.
@@ -93,6 +84,25 @@ pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
 impl Circumstances {
     pub(super) fn with_symptom(symptom: Option<Symptom>) -> Self {
         Self { symptom, ..Self::default() }
+    }
+
+    /// Returns the settings that permit a violation. If some of them permit the symptom that the story
+    /// shows, those that only permit other symptoms are left out.
+    pub(super) fn settings<'r>(
+        &self,
+        run: &'r Run,
+        property: &str,
+    ) -> impl Iterator<Item = &'r PermittingSetting> {
+        let symptom = self.symptom;
+        let all = &run.finding(property).setup;
+        let is_explained = symptom.is_some() && all.iter().any(|it| it.symptom == symptom);
+        // Every story tells the expiries that concern it, whereas it may miss another symptom.
+        let has_other_cause = all.iter().any(|it| it.symptom != Some(Symptom::Expiry));
+        all.iter().filter(move |setting| match setting.symptom {
+            own if own.is_none() || own == symptom => true,
+            Some(Symptom::Expiry) => !has_other_cause,
+            _ => !is_explained,
+        })
     }
 
     pub(super) fn of(graph: &SystemGraph<'_>, slice: &Slice) -> Self {

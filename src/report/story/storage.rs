@@ -85,6 +85,7 @@ pub(super) fn add_steps(
     }
     if let Some((_, crash)) = crashes.last() {
         told.extend(last_discard(run, crash.entry));
+        told.extend(last_checkpoint(run, crash.entry, offered, &told));
         told.extend(decision(run, crash.entry));
     }
     if is_users(run) {
@@ -192,6 +193,22 @@ fn recovered_changes(
 
 fn tells_change(told: &[Candidate], change: EventId) -> bool {
     told.iter().any(|it| it.vertices.contains(&Vertex::FileChange(change)))
+}
+
+/// Tells a built-in protocol's last checkpoint before a crash, if it lies between a write or a fault of
+/// the story and that crash. It has moved the start of the recovery.
+fn last_checkpoint(
+    run: &Run,
+    crash: &TraceEntry,
+    offered: &[Candidate],
+    told: &[Candidate],
+) -> Option<Candidate> {
+    let (entry, _) = changes_before(run, crash)
+        .find(|(_, change)| matches!(change, FileChange::Rename(..)))
+        .filter(|(entry, _)| !is_users(run) && !tells_change(told, entry.event))?;
+    let mut earlier = offered.iter().map(|it| &it.step).filter(|step| step.at <= entry.at);
+    let is_between = earlier.any(|step| matches!(step.kind, StepKind::Evidence | StepKind::Fault));
+    is_between.then(|| Candidate::new(None, step_at(run, entry, "installed a checkpoint")))
 }
 
 /// Tells the node's last rename, truncation or removals before a crash that has not undone them. They

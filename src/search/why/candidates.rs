@@ -202,6 +202,7 @@ fn restored_steps(omitted: &[String]) -> Vec<Change> {
 fn declared(Alternative { settings, called }: &Alternative) -> Change {
     let sets = settings.iter().map(|(path, value)| (format!("protocol.{path}"), (*value).into()));
     Change {
+        is_declared: true,
         is_tuning: settings.iter().all(|(path, value)| is_tuning(path, value)),
         ..Change::of(Setting, format!("with {called}"), sets.collect())
     }

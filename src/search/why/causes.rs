@@ -170,6 +170,17 @@ pub(super) fn unneeded_rules(
     if is_confirmed { rules } else { Vec::new() }
 }
 
+/// Returns the positions of the written fault rules without which the run keeps the property.
+pub(super) fn needed_faults(experimenter: &Experimenter<'_>, causes: &[Experiment]) -> Vec<usize> {
+    let plan = experimenter.failing.plan;
+    let is_needed = |rule: &WrittenRule<'_>| {
+        let removal = Vec::from_iter(rule_removal(plan, rule.indexes.start));
+        causes.iter().any(|cause| cause.change.sets == removal && experimenter.helps(cause))
+    };
+    let needed = WrittenRule::all(plan.setup.written_rules()).filter(is_needed);
+    needed.map(|rule| rule.position).collect()
+}
+
 /// Returns the override that removes a written fault rule, or all of a chaos rule's kind.
 fn rule_removal(plan: &Plan, rule: usize) -> Option<Override> {
     let mut written = WrittenRule::all(plan.setup.written_rules());

@@ -23,6 +23,8 @@ pub(crate) struct Change {
     pub(super) caveat: Option<Caveat>,
     /// Whether it consists of standard repairs of a system.
     pub(super) is_repair: bool,
+    /// Whether the protocol declares it as an alternative. Such a design may refuse requests that conflict.
+    pub(super) is_declared: bool,
     /// Whether it consists only of durations and attempts. It then wins a race against the clock,
     /// which slower work or a longer outage can lose again.
     pub(super) is_tuning: bool,
@@ -44,6 +46,9 @@ pub(super) enum Caveat {
 }
 
 impl Change {
+    /// The unchanged design.
+    pub(super) const NONE: Self = Self::of(CounterfactualKind::Setting, String::new(), Vec::new());
+
     pub(super) fn new(
         kind: CounterfactualKind,
         description: String,
@@ -65,6 +70,7 @@ impl Change {
             series: None,
             caveat: None,
             is_repair: false,
+            is_declared: false,
             is_tuning: false,
             duration: None,
             growth: 1,
@@ -111,6 +117,7 @@ impl Change {
             series: self.series.clone().or_else(|| other.series.clone()),
             caveat,
             is_repair: self.is_repair && other.is_repair,
+            is_declared: self.is_declared && other.is_declared,
             is_tuning: self.sets_timing() && other.sets_timing(),
             duration: self.duration.max(other.duration),
             growth: self.growth.max(other.growth),

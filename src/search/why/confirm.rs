@@ -5,10 +5,12 @@
 //!   seeds 1 to N, changed   ─┬─ one violates the property ──────────────▶ not a fix
 //!                            ├─ another property breaks, or work stops ─▶ rejected
 //!                            ├─ a near run fails, if they are used ─────▶ not a fix
+//!            `exceptions`    ├─ it restores the property's safeguard ───▶ a fix
+//!            `avoidance`     ├─ it avoids the faults or the work ───────▶ rejected
+//!            `exceptions`    ├─ the failure's own exception remains ────▶ a mitigation
 //!                            ├─ neither baseline fails often enough ────▶ unconfirmed
 //!                            ├─ a system behaves differently ───────────▶ rejected
 //!                            ├─ varied faults or stalled steps fail ────▶ makes it rarer
-//!                            ├─ the faults of an exception fail ────────▶ makes it rarer
 //!                            ├─ more load or later repeats fail ────────▶ a limit
 //!                            ├─ slower work or disks fail ──────────────▶ a limit
 //!                            ├─ it is only durations and attempts ──────▶ a limit
@@ -19,6 +21,7 @@
 //! same seeds fail often enough without the change. N grows until they do, within the budget. If they
 //! will not, near runs provide the failures.
 
+mod avoidance;
 mod events;
 mod exceptions;
 mod limits;
@@ -30,11 +33,8 @@ mod side_effects;
 mod successes;
 mod totals;
 
+pub(crate) use self::near::{GuardWriter, NearBaseline, sets_of_design};
 pub(super) use self::other_faults::prefer_robust_fixes;
-pub(crate) use self::{
-    exceptions::KeptException,
-    near::{GuardWriter, NearBaseline, sets_of_design},
-};
 use self::{
     near::{NearPass, NearRuns},
     partial::PartialFix,
@@ -43,10 +43,14 @@ use self::{
     totals::{Exemptions, Requirements, Totals, compare},
 };
 use super::{
-    Caveat, Change, Evidence, Experiment, Experimenter, Observation, SEARCH_SHARE,
+    Caveat, Change, Evidence, Experiment, Experimenter, Involved, Observation, SEARCH_SHARE,
     experimenter::event_limit, rates::FAILURES_MIN,
 };
-use crate::{base::symbol::Symbol, engine::faults::script::ScriptFallback, search::prelude::*};
+use crate::{
+    base::symbol::Symbol,
+    engine::{api::guarantees::Exception, faults::script::ScriptFallback},
+    search::prelude::*,
+};
 use std::ops::ControlFlow;
 
 /// The increasing seed counts with which the unchanged scenario is run as a baseline.
@@ -74,6 +78,8 @@ pub(crate) struct FixValidation {
     pub(crate) exposes_other: bool,
     /// Whether a larger budget could change the status.
     pub(crate) needs_budget: bool,
+    /// Whether it is unconfirmed only because no run has exercised the property.
+    is_unexercised: bool,
     /// The successful operations of its sweep, relative to the baseline's.
     completed_percent: u64,
     /// The number of runs with varied faults in which the property was not violated.
@@ -88,7 +94,7 @@ pub(crate) struct FixValidation {
     /// Whether a fault of those runs seldom fires with it.
     pub(super) has_idle_fault: bool,
     /// The exceptions to the protocol's guarantees that still void the property.
-    pub(crate) exceptions: Vec<KeptException>,
+    pub(crate) exceptions: Vec<Exception>,
     /// Whether it is a limit only because it depends on how long work or an outage takes.
     is_limit_of_time: bool,
 }
@@ -101,6 +107,7 @@ impl FixValidation {
             evidence,
             exposes_other: false,
             needs_budget: false,
+            is_unexercised: false,
             completed_percent: 100,
             varied_runs: 0,
             chaos_runs: 0,
@@ -111,6 +118,14 @@ impl FixValidation {
             exceptions: Vec::new(),
             is_limit_of_time: false,
         }
+    }
+
+    /// Makes a restored step a fix. The protocol's design vouches for it where the seeds cannot.
+    fn accept_safeguard(&mut self) {
+        if self.status == FixStatus::Unconfirmed {
+            "the protocol needs this step for the property".clone_into(&mut self.reason);
+        }
+        (self.status, self.needs_budget) = (FixStatus::Fixes, false);
     }
 
     /// Whether the change has passed its sweep, varied faults, more load and later repeats.
@@ -127,6 +142,8 @@ pub(crate) enum FixStatus {
     /// consists only of durations and attempts.
     Limit,
     Unconfirmed,
+    /// It passes the swept seeds, but the protocol does not guarantee the property with it either.
+    Mitigation,
     /// It passes the scenario's own faults, but not their variations.
     Rarer,
     OnlyThisSeed,
@@ -166,6 +183,12 @@ pub(super) struct Confirmer<'a> {
     fixes: Vec<Option<String>>,
     /// The handlers in the slice of a system's failure.
     handlers: Vec<Symbol>,
+    /// The exceptions that explain the failure.
+    own_exceptions: Vec<Exception>,
+    /// The positions of the written faults that the failure needs.
+    needed_faults: Vec<usize>,
+    /// The unchanged design without faults, once a candidate needs it.
+    fault_free: Option<Observation>,
     /// What the unchanged system does, once a candidate needs it.
     serial: Option<SerialRuns>,
     answers: Answers,
@@ -174,8 +197,12 @@ pub(super) struct Confirmer<'a> {
 }
 
 impl<'a> Confirmer<'a> {
-    pub(super) fn new(handlers: Vec<Symbol>, write_guard: Option<GuardWriter<'a>>) -> Self {
-        Self { write_guard, handlers, ..Self::default() }
+    pub(super) fn new(
+        Involved { handlers, exceptions, .. }: Involved,
+        needed_faults: Vec<usize>,
+        write_guard: Option<GuardWriter<'a>>,
+    ) -> Self {
+        Self { write_guard, handlers, own_exceptions: exceptions, needed_faults, ..Self::default() }
     }
 
     pub(super) fn near_baseline(&self) -> Option<NearBaseline> {
@@ -293,7 +320,8 @@ impl<'a> Confirmer<'a> {
             experimenter.allow_percent(SEARCH_SHARE);
             let has_enough = self.has_enough(experimenter);
             let has_near_runs = self.leaves_to_near_runs(experimenter, &candidate.observation);
-            let confirmation = object_in_this_seed(experimenter, candidate, has_near_runs)
+            let confirmation = self
+                .object_in_this_seed(experimenter, candidate, has_near_runs)
                 .or_else(|| if has_enough { None } else { self.confirm(experimenter, candidate) })
                 .unwrap_or_else(|| FixValidation {
                     needs_budget: experimenter.failing.can_sweep && !has_enough,
@@ -310,6 +338,50 @@ impl<'a> Confirmer<'a> {
         }
     }
 
+    /// Rejects a candidate fix, or marks it unconfirmed, if its run of the failing seed violates
+    /// another property, completes no operation, skips a scripted fault or has no verdict, or if it only waits.
+    ///
+    /// A rare failure and a minimal run have their faults at the worst moment, where a correct design may
+    /// lose the work or lack the trigger. With `has_near_runs`, those runs decide instead.
+    fn object_in_this_seed(
+        &self,
+        experimenter: &Experimenter<'_>,
+        Experiment { change, observation: observed, .. }: &Experiment,
+        has_near_runs: bool,
+    ) -> Option<FixValidation> {
+        let original = &experimenter.original;
+        let mut harms = observed.failures.iter().filter(|failure| change.may_cause(failure));
+        let broken = harms.find(|failure| !original.violates(&failure.property));
+        let unfired = observed.unfired.iter().find(|rule| !original.unfired.contains(rule));
+        let failing = &experimenter.failing;
+        let may_lack_fault = has_near_runs && failing.plan.is_minimal_run();
+        let unfired =
+            unfired.filter(|_| !may_lack_fault && !self.restores_safeguard(failing, change));
+        // A restored step may rightly refuse all the work that the omission let through.
+        let may_lose_work = has_near_runs || change.restores_step();
+        let (status, reason) = match (broken, unfired) {
+            (Some(broken), _) => (FixStatus::Rejected, format!("it violates {}", broken.property)),
+            _ if observed.completed == 0 && original.completed > 0 && !may_lose_work => {
+                (FixStatus::Rejected, "no operation succeeds".to_owned())
+            }
+            _ if matches!(change.caveat, Some(Caveat::Postpones)) => {
+                (FixStatus::Rejected, "it only postpones the work".to_owned())
+            }
+            (None, Some((position, rule))) => {
+                let is_needed = self.needed_faults.contains(position);
+                let status = if is_needed { FixStatus::Rejected } else { FixStatus::Unconfirmed };
+                (status, format!("the fault `{rule}` no longer fires"))
+            }
+            _ if observed.is_unknown() => {
+                (FixStatus::Unconfirmed, "the verdict is unknown".to_owned())
+            }
+            (None, None) => return None,
+        };
+        let evidence = observed.evidence(failing.captured.run.seed, &[]);
+        let exposes_other = broken.is_some();
+        Some(FixValidation { exposes_other, ..FixValidation::new(status, reason, evidence) })
+    }
+
     /// Returns `None` if the budget or an interrupt prevents a verdict.
     fn confirm(
         &mut self,
@@ -323,7 +395,9 @@ impl<'a> Confirmer<'a> {
         let plan = failing.plan_with(&change.sets)?;
         let (totals, near_pass) = match self.sweep_all(experimenter, (change, &plan), is_rare)? {
             Ok(passed) => passed,
-            Err(objection) => return Some(objection),
+            Err(objection) => {
+                return Some(self.excuse_other_failures(&failing, (change, &plan), objection));
+            }
         };
         if !self.has_fix() {
             experimenter.allow_percent(100);
@@ -342,9 +416,31 @@ impl<'a> Confirmer<'a> {
         if let Some(near_pass) = near_pass {
             near_pass.add_to(&mut fix);
         }
-        if fix.status == FixStatus::Fixes && failing.plan.is_minimal_run() {
+        let is_safeguard = self.restores_safeguard(&failing, change);
+        // Another number may only have moved the failure out of the runs that no longer exercise it.
+        fix.is_unexercised &= change.series.is_none() && !change.is_tuning;
+        if fix.status == FixStatus::Fixes || fix.is_unexercised || is_safeguard {
             near::try_original(experimenter, change, &mut fix);
         }
+        if fix.status > FixStatus::Unconfirmed {
+            return Some(self.excuse_other_failures(&failing, (change, &plan), fix));
+        }
+
+        self.apply_exceptions(&failing, change, &mut fix);
+        if is_safeguard {
+            fix.accept_safeguard();
+            return Some(fix);
+        }
+        self.apply_omissions(experimenter, (change, &plan), &mut fix);
+        if let Some(reason) = self.idle_fault(experimenter, (change, &plan), &totals) {
+            return Some(FixValidation::new(FixStatus::Rejected, reason, fix.evidence));
+        }
+        let may_refuse =
+            exemptions.is_compared_per_handler || change.restores_step() || change.is_declared;
+        if !may_refuse && let Some(rejection) = self.refused_work(experimenter, change) {
+            return Some(rejection);
+        }
+
         let mut remarks = Vec::new();
         if let Some(Caveat::RaisesLimit(remark) | Caveat::Changes(remark)) = &change.caveat {
             remarks.push(remark.clone());
@@ -444,7 +540,7 @@ impl<'a> Confirmer<'a> {
         } else {
             self.try_other_faults(experimenter, changed, fix);
             if fix.status == FixStatus::Fixes {
-                self.try_exceptions(experimenter, changed, fix);
+                self.try_other_targets(experimenter, changed, fix);
             }
             if fix.status == FixStatus::Fixes {
                 self.try_stalls(experimenter, changed, fix);
@@ -478,43 +574,6 @@ impl<'a> Confirmer<'a> {
             self.try_chaos(experimenter, changed, fix);
         }
     }
-}
-
-/// Rejects a candidate fix, or marks it unconfirmed, if its run of the failing seed violates
-/// another property, completes no operation, skips a scripted fault or has no verdict, or if it only waits.
-///
-/// A rare failure and a minimal run have their faults at the worst moment, where a correct design may
-/// lose the work or lack the trigger. With `has_near_runs`, those runs decide instead.
-fn object_in_this_seed(
-    experimenter: &Experimenter<'_>,
-    Experiment { change, observation: observed, .. }: &Experiment,
-    has_near_runs: bool,
-) -> Option<FixValidation> {
-    let original = &experimenter.original;
-    let mut harms = observed.failures.iter().filter(|failure| change.may_cause(failure));
-    let broken = harms.find(|failure| !original.violates(&failure.property));
-    let unfired = observed.unfired.iter().find(|rule| !original.unfired.contains(rule));
-    let unfired =
-        unfired.filter(|_| !(has_near_runs && experimenter.failing.plan.is_minimal_run()));
-    // A restored step may rightly refuse all the work that the omission let through.
-    let may_lose_work = has_near_runs || change.restores_step();
-    let (status, reason) = match (broken, unfired) {
-        (Some(broken), _) => (FixStatus::Rejected, format!("it violates {}", broken.property)),
-        _ if observed.completed == 0 && original.completed > 0 && !may_lose_work => {
-            (FixStatus::Rejected, "no operation succeeds".to_owned())
-        }
-        _ if matches!(change.caveat, Some(Caveat::Postpones)) => {
-            (FixStatus::Rejected, "it only postpones the work".to_owned())
-        }
-        (None, Some((_, rule))) => {
-            (FixStatus::Unconfirmed, format!("the fault `{rule}` no longer fires"))
-        }
-        _ if observed.is_unknown() => (FixStatus::Unconfirmed, "the verdict is unknown".to_owned()),
-        (None, None) => return None,
-    };
-    let evidence = observed.evidence(experimenter.failing.captured.run.seed, &[]);
-    let exposes_other = broken.is_some();
-    Some(FixValidation { exposes_other, ..FixValidation::new(status, reason, evidence) })
 }
 
 /// Whether too few seeds would fail, even with the largest share that `next_size` gives.

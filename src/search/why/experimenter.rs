@@ -20,6 +20,7 @@ use crate::{
         sim::{cancel::has_stopped, runner::StopReason, setup::RunSetup},
     },
     scenario::{
+        guard,
         load::{edit, load},
         plan::{Runner, is_unexercised},
     },
@@ -61,7 +62,8 @@ pub(crate) struct Observation {
     pub(crate) undecided: Option<Verdict>,
     /// Whether the run reached its event limit.
     pub(super) is_cut_off: bool,
-    /// The number of client operations that succeeded.
+    /// The number of client operations, and of those that succeeded.
+    pub(super) requests: u64,
     pub(super) completed: u64,
     pub(super) events: u64,
     /// The charge to the budget, in events.
@@ -78,6 +80,8 @@ pub(crate) struct Observation {
     pub(super) is_vacuous: bool,
     /// The index and id of each scripted fault rule that did not fire.
     pub(super) unfired: Vec<(usize, String)>,
+    /// The id of each written fault rule that had no effect.
+    pub(super) idle_faults: Vec<String>,
     /// A digest of the protocol settings, omitted steps and client policy; zero in a sweep.
     pub(super) design: u64,
 }
@@ -159,6 +163,12 @@ impl FailingRun<'_> {
         Some(plan)
     }
 
+    /// The same for the original of a guard. Returns `None` for any other scenario.
+    pub(super) fn original_with(&self, sets: &[Override]) -> Option<Plan> {
+        let flag = [(guard::FLAG.to_owned(), String::new())];
+        self.plan.is_minimal_run().then(|| self.plan_with(&[&flag, sets].concat()))?
+    }
+
     /// The same for the text of another scenario.
     pub(super) fn load_with(&self, text: &str, sets: &[Override]) -> Option<Plan> {
         let edited = edit(text, sets).ok()?;
@@ -200,6 +210,8 @@ impl FailingRun<'_> {
         let counts: Vec<RuleCounts> = rules.collect();
         let unfired = WrittenRule::all(plan.setup.written_rules())
             .filter(|rule| !rule.first().when.is_random() && rule.total(&counts).fired == 0);
+        let idle =
+            WrittenRule::all(plan.setup.written_rules()).filter(|rule| is_idle(rule, &counts));
         let is_discarded = self.has_hosts() && proves_nothing(results);
         let unexercised =
             results.iter().filter(|one| is_discarded || one.verdict == Verdict::NotExercised);
@@ -211,6 +223,7 @@ impl FailingRun<'_> {
             undecided: verdict
                 .filter(|verdict| matches!(verdict, Verdict::NotExercised | Verdict::Unknown(_)))
                 .cloned(),
+            requests: counters.operations.invoked,
             completed: counters.operations.ok,
             events: counters.events,
             cost: self.cost_of(counters.events),
@@ -220,6 +233,7 @@ impl FailingRun<'_> {
             is_discarded,
             is_vacuous: is_unexercised(results),
             unfired: unfired.map(|rule| (rule.position, rule.first().id.clone())).collect(),
+            idle_faults: idle.map(|rule| rule.first().id.clone()).collect(),
             ..Observation::default()
         }
     }
@@ -257,6 +271,12 @@ impl FailingRun<'_> {
         let again = observe(&plan)?;
         Some(Observation { unfired, design, cost: cost + again.cost, ..again })
     }
+}
+
+/// A fault of a node counts once it is injected: a design that ignores a wrong clock has passed that test.
+fn is_idle(rule: &WrittenRule<'_>, counts: &[RuleCounts]) -> bool {
+    let total = rule.total(counts);
+    total.fired == 0 || total.effects == 0 && rule.first().what.nodes().is_empty()
 }
 
 fn design_digest(plan: &Plan) -> u64 {

@@ -13,10 +13,7 @@
 use super::{Override, fault_path};
 use crate::{
     base::{digest::hash_text, order::Order as _},
-    engine::{
-        faults::{FaultAction, FaultTarget},
-        sim::runner::Catalog,
-    },
+    engine::{faults::FaultAction, sim::runner::Catalog},
     scenario::write::line,
     search::prelude::*,
 };
@@ -46,9 +43,7 @@ fn peers(catalog: &Catalog, node: usize) -> impl Iterator<Item = usize> {
 }
 
 fn other_nodes(catalog: &Catalog, path: &str, action: &FaultAction) -> Vec<Vec<Override>> {
-    let mut action = action.clone();
-    let Some(FaultTarget::OneOf(nodes)) = action.drawn_params().target else { return Vec::new() };
-    let [node] = nodes[..] else { return Vec::new() };
+    let [node] = action.nodes() else { return Vec::new() };
     let targets =
         peers(catalog, usize::from(node.0)).map(|it| TargetNode::Node(catalog.nodes[it].clone()));
     targets.map(|target| vec![(format!("{path}.node"), line(&target))]).collect()

@@ -189,6 +189,14 @@ impl Failure<'_> {
         format!("{}@{} {}", self.case.scenario, self.seed, self.case.flags.join(" "))
     }
 
+    /// Returns what the story says about the scenario's settings.
+    pub(crate) fn setup(&self) -> String {
+        let why = self.case.call(self.program, &words("why --budget 1"), Some(self.seed));
+        let screen = String::from_utf8(why.stdout).unwrap();
+        let setup = screen.split("\n  setup ").nth(1).and_then(|rest| rest.split("\n\n").next());
+        words(setup.unwrap_or_default()).join(" ")
+    }
+
     /// Runs `why` again, with a budget within which it can confirm fixes.
     pub(crate) fn why_with_budget(&self, runs: u64) -> Value {
         let command = words(&format!("why -j 1 --budget {runs}"));

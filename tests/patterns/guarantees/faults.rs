@@ -146,6 +146,14 @@ pub(super) fn has_fault(scenario_text: &str, fault: &str) -> bool {
         return scenario_text.lines().any(|line| line.contains("title:") && line.contains(fault));
     }
     let code = scenario_text.lines().filter(|line| !line.trim_start().starts_with("//"));
+    if fault.ends_with("at two nodes") {
+        let losses: Vec<&str> =
+            code.filter(|it| it.contains("Wipe") || it.contains("Lies")).collect();
+        let is_one_node = |line: &str| line.contains("node: \"") || line.contains("node: Node(");
+        return has_fault(scenario_text, "FailForce with failed_sync: ReadAsNew")
+            || losses.len() > 1
+            || losses.iter().any(|line| !is_one_node(line));
+    }
     let written: Vec<&str> = code.flat_map(words).collect();
     fault.split(" with ").all(|part| {
         let wanted: Vec<&str> = words(part).collect();

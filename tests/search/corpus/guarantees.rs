@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   no exception applies ──▶ a design for the law of near runs
-//!   one does, and the change is a fix ──▶ `why` must have tried each fault of that exception
+//!   one does, and the story names it ──▶ the change is no fix, unless it restores a step
 //! ```
 //!
 //! Which exceptions apply is decided here from the words of the scenario, and not as the product does.
@@ -11,6 +11,8 @@ use super::entries::Entry;
 use crate::laws::Failure;
 use serde_json::Value;
 use splitbrain::{
+    base::ids::Seed,
+    checkers::support::verdicts::violated_properties,
     engine::api::guarantees::Exception,
     scenario::{
         load::{edit, load},
@@ -51,7 +53,12 @@ fn exceptions(plan: &Plan, property: &str) -> Vec<Exception> {
     // This setting switches the fault off.
     let text = plan.text.replace("retry: Never", "");
     let written = words(&text);
-    let is_named = |fault: &&str| words(fault).iter().all(|word| written.contains(word));
+    let losses = written.iter().filter(|it| ["Wipe", "Lies", "ReadAsNew"].contains(it)).count();
+    let has_choice = written.iter().any(|it| ["Any", "Role"].contains(it));
+    let is_named = |fault: &&str| match fault.ends_with("at two nodes") {
+        true => losses > 1 || losses == 1 && has_choice,
+        false => words(fault).iter().all(|word| written.contains(word)),
+    };
     let mut exceptions = plan.configured.exceptions();
     exceptions.retain(|it| it.breaks.contains(&property));
     exceptions.retain(|it| it.faults.is_empty() || it.faults.iter().any(is_named));
@@ -76,29 +83,41 @@ pub(super) fn covered_designs(entry: &Entry, failure: &Failure<'_>) -> Vec<Vec<S
 }
 
 /// Returns the breaches of the law of fixes.
-pub(super) fn untried_exceptions(entry: &Entry, failure: &Failure<'_>) -> Vec<String> {
-    let property = &failure.property;
+pub(super) fn fixes_under_exceptions(entry: &Entry, failure: &Failure<'_>) -> Vec<String> {
     let mut changes = candidates(&entry.text, &failure.why);
-    if changes.all(|candidate| exceptions(&candidate.plan, property).is_empty()) {
+    if changes.all(|candidate| exceptions(&candidate.plan, &failure.property).is_empty()) {
         return Vec::new();
     }
-    untried_in(&entry.text, property, &failure.why_with_budget(WHY_BUDGET))
+    let setup = failure.setup();
+    fixes_in(&entry.text, (&failure.property, &setup), &failure.why_with_budget(WHY_BUDGET))
+}
+
+fn explaining(plan: &Plan, property: &str, setup: &str) -> Option<Exception> {
+    exceptions(plan, property).into_iter().find(|exception| setup.contains(exception.why))
 }
 
 /// The same for the output of `why` about the scenario with this text.
-pub(super) fn untried_in(text: &str, property: &str, why: &Value) -> Vec<String> {
+pub(super) fn fixes_in(text: &str, (property, setup): (&str, &str), why: &Value) -> Vec<String> {
     let mut breaches = Vec::new();
-    for Candidate { json, plan, .. } in
-        candidates(text, why).filter(|it| it.json["fix"]["status"] == "fixes")
-    {
-        for exception in exceptions(&plan, property) {
-            let mut listed = json["fix"]["exceptions"].as_array().into_iter().flatten();
-            let kept = listed.find(|it| it["condition"] == exception.condition());
-            if kept.is_none_or(|kept| kept["faults_tried"] != Value::from(exception.faults)) {
-                let condition = exception.condition();
-                breaches.push(format!("the fix {} has not met `{condition}`", json["change"]));
-            }
+    for Candidate { json, plan, .. } in candidates(text, why) {
+        let is_repair = json["fix"]["status"] == "fixes" || json["fix"]["status"] == "limit";
+        if is_repair
+            && json["kind"] != "restored"
+            && let Some(exception) = explaining(&plan, property, setup)
+        {
+            breaches.push(format!("the fix {} keeps `{}`", json["change"], exception.condition()));
         }
     }
     breaches
+}
+
+/// Returns a breach if the omitted steps repair a run, but not its shrunk form.
+pub(super) fn outlasts_repair((text, seed): (&str, u64), shrunk: &str) -> Option<String> {
+    let violation = |text: &str, seed| {
+        let repaired = edit(text, &[("ablate".to_owned(), "[]".to_owned())]).unwrap();
+        let plan = load(&Registry::built_in(), "repaired", &repaired).ok()?;
+        violated_properties(&plan.runner().judge(Seed(seed)).1).pop()
+    };
+    let property = violation(shrunk, 1).filter(|_| violation(text, seed).is_none())?;
+    Some(format!("with all steps, only the shrunk run violates {property}"))
 }

@@ -14,7 +14,7 @@ use crate::{
         stories::{self, Excuse},
         words,
     },
-    repository::Shipped,
+    repository::{Shipped, read_file},
     shrink_design::Audit,
 };
 use serde_json::json;
@@ -27,10 +27,6 @@ use std::fs;
 const FIRST_FAILURE: &str = "two_phase_commit/first_failure";
 const DUPLICATED_COMMAND: &str = r#"saga_orchestration/happy_path --set ablate=["IdempotentStep"] --set network.duplication=20%"#;
 const PAUSED_HOLDER: &str = "locking/a_paused_holder_writes_late";
-const CLOCK_FAULTS: [&str; 5] =
-    ["offset_max", "offset_deviation", "drift_max", "client_offset_max", "JumpClock"];
-const CLOCK_EXCEPTION: &str = "order: CoordinatorClock or ClientClock, and offset_max or \
-                               offset_deviation or drift_max or client_offset_max or JumpClock";
 const DEPOSED_LEADER: &str = "raft/deposed_leader_reads";
 
 /// A failure that needs a cause of each kind, and the texts of the steps that tell it.
@@ -130,17 +126,25 @@ fn near_runs_with_longer_faults_than_the_scenario_has_break_the_law() {
 }
 
 #[test]
-fn a_fix_that_has_not_met_the_faults_of_its_exception_breaks_the_law() {
-    let shipped = Shipped::named("quorum/skewed_clocks_lose_the_later_write");
-    let breaches = |tried: &[&str]| {
-        let exception = json!({ "condition": CLOCK_EXCEPTION, "faults_tried": tried });
-        let fix = json!({ "status": "fixes", "exceptions": [exception] });
-        let sets = [["protocol.order", "ClientClock"]];
-        let why = json!({ "causes": [{ "change": "with ClientClock", "sets": sets, "fix": fix }] });
-        guarantees::untried_in(&shipped.text, "replicas_keep", &why).len()
+fn a_fix_under_the_exception_of_its_failure_breaks_the_law() {
+    let home = folder("own_exception");
+    let program = program(&home);
+    let entry = Entry::shipped(&Shipped::named("quorum/skewed_clocks_lose_the_later_write"));
+    let failure = entry.case.find(&program).unwrap();
+    let breaches = |order: &str| {
+        let sets = [["protocol.order", order]];
+        let why = json!({ "causes": [{ "sets": sets, "fix": { "status": "fixes" } }] });
+        guarantees::fixes_in(&entry.text, (&failure.property, &failure.setup()), &why).len()
     };
-    assert_eq!(breaches(&CLOCK_FAULTS), 0);
-    assert_eq!(breaches(&["offset_max", "offset_deviation", "drift_max", "JumpClock"]), 1);
+    assert_eq!((breaches("Query"), breaches("ClientClock")), (0, 1));
+}
+
+#[test]
+fn a_shrunk_run_with_another_cause_breaks_the_law() {
+    let original = read_file("tests/search/why/models/rot_without_checksum.ron");
+    let other = Shipped::named("wal/rot_in_an_unsealed_tail_loses_a_write").text;
+    assert_eq!(guarantees::outlasts_repair((&original, 1), &original), None);
+    assert!(guarantees::outlasts_repair((&original, 1), &other).is_some());
 }
 
 #[test]

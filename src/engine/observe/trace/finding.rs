@@ -11,7 +11,7 @@
 use crate::{
     base::{ids::OpId, symbol::Symbol},
     engine::{
-        api::declarations::Symptom,
+        api::{declarations::Symptom, guarantees::Exception},
         events::{named::EventValue, signal::Signal},
         prelude::*,
     },
@@ -43,8 +43,10 @@ pub struct Finding {
 /// A setting that permits a violation.
 #[derive(Clone, Debug)]
 pub(crate) struct PermittingSetting {
+    /// `None` for the advice of a checker.
+    pub(crate) exception: Option<Exception>,
     pub(crate) sentence: String,
-    /// The only kind of wrong read that it permits, if the protocol declares one.
+    /// The only symptom that it permits, if the protocol declares one.
     pub(crate) symptom: Option<Symptom>,
 }
 

@@ -80,6 +80,24 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
+    /// Returns whether a fault precedes the violation. A check of the final state cites the work, and not
+    /// the later fault that has undone it, so for such a property any fault of that work may be a cause.
+    pub(crate) fn may_be_cause(&self, fault: &Fault<'_>) -> bool {
+        if fault.entry.at <= self.horizon {
+            return true;
+        }
+        if self.last_cause_at() < Time::MAX {
+            return false;
+        }
+        match fault.kind {
+            FaultKind::Loss(_) | FaultKind::Duplicate | FaultKind::Delay(_) => {
+                let subjects = self.turns.subjects(fault.entry.event);
+                self.concerns(subjects) || subjects.iter().all(|subject| subject.is_key())
+            }
+            _ => true,
+        }
+    }
+
     /// Returns whether the handler of a message has stored something, or reported a fact or a decision.
     pub(crate) fn has_effect(&self, receipt: &TraceEntry) -> bool {
         !self.turns.steps(receipt.event).is_empty()

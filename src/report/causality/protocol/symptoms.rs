@@ -1,6 +1,7 @@
-//! Finds which kind of wrong read a slice shows, so that a story blames only the settings that permit it.
+//! Finds which symptom a slice shows, so that a story blames only the settings that permit it.
 //!
 //! ```text
+//!   state of a subject expires ───────────────────────────────────────────────────▶ Expiry
 //!   write 2 succeeds, and a later read returns 1      a replica ignored the write ──▶ DiscardedWrite
 //!                                                     otherwise ──────────────────▶ MissedWrite
 //!   a read returns 2, and a later one 1 ──────────────────────────────────────────▶ ReadInversion
@@ -17,6 +18,9 @@ use crate::{
 
 impl ProtocolGraph<'_> {
     pub(crate) fn symptom(&self, slice: &Slice) -> Option<Symptom> {
+        if !self.expiries().is_empty() {
+            return Some(Symptom::Expiry);
+        }
         let &Vertex::Call(last) = self.cited.first()? else { return None };
         let read = &self.run.history[last];
         let (Operation::Read { .. }, Some((_, OpOutcome::Ok(seen)))) =

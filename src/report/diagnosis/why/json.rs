@@ -3,10 +3,11 @@
 //! Fields are only added. For compatibility, `causes` also lists the candidate fixes.
 
 use super::{Report, commands::without_original};
+use crate::engine::api::guarantees::Exception;
 use crate::search::why::{
     Baseline, Change, CommandResult, CounterfactualKind, CounterfactualOutcome, Evidence,
-    Experiment, Explanation, FixStatus, FixValidation, KeptException, NearBaseline, RateEffect,
-    Rates, Scope, Seeds,
+    Experiment, Explanation, FixStatus, FixValidation, NearBaseline, RateEffect, Rates, Scope,
+    Seeds,
 };
 use serde_json::{Value, json};
 
@@ -86,7 +87,7 @@ impl Report<'_> {
             FixStatus::Fixes => "fixes",
             FixStatus::Limit => "limit",
             FixStatus::Unconfirmed => "unconfirmed",
-            FixStatus::Rarer => "rarer",
+            FixStatus::Mitigation | FixStatus::Rarer => "rarer",
             FixStatus::OnlyThisSeed => "only_this_seed",
             FixStatus::Rejected => "rejected",
         };
@@ -94,6 +95,7 @@ impl Report<'_> {
         let command = self.repeat(experiment, &fix.evidence);
         json!({
             "status": status,
+            "mitigation": fix.status == FixStatus::Mitigation,
             "reason": fix.reason,
             "seeds": seeds,
             "command": command.line,
@@ -108,8 +110,8 @@ impl Report<'_> {
     }
 }
 
-fn exception_json(KeptException { exception, tried }: &KeptException) -> Value {
-    json!({ "condition": exception.condition(), "why": exception.why, "faults_tried": tried })
+fn exception_json(exception: &Exception) -> Value {
+    json!({ "condition": exception.condition(), "why": exception.why })
 }
 
 fn rates_json(rates: Rates) -> Value {

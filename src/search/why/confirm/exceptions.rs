@@ -1,129 +1,199 @@
-//! Lets the exceptions to a protocol's guarantees choose further tests of a fix.
+//! Lets a protocol's guarantees decide what seeds cannot: a sample never proves a rare failure absent.
 //!
 //! ```text
-//!   the change keeps an exception ──▶ its faults, on servers and clients ─┬─ a run fails ─▶ rarer
-//!   … or the property has no guarantee ──▶ other partitions, other nodes ─┴─ none does ───▶ a fix
+//!   the change restores the step behind the failure ────────────────▶ a fix
+//!   the failure's own exception still applies, or a new one does ───▶ a mitigation
+//!   the run still skips the step behind the failure ────────────────▶ a mitigation
+//!   another exception applies, or the property has no guarantee ────▶ other partitions, other nodes
 //! ```
 //!
-//! With six replicas, R + W = 6 survives a partition into three and three, but the protocol itself
-//! says that such quorums need not overlap. An exception only says that a property may fail, so it
-//! rejects no change without a run. A fix that keeps one is printed with it, and ranks below the others.
-//!
-//! An exception that needs a fault counts only if the scenario has one of its faults: no design
-//! survives every kind.
+//! The failure's own exceptions are those that its story names. Exceptions with the same reason are
+//! cases of one exception, such as the loss of one disk and of two.
 
 use super::{
     super::{
-        Change, Experimenter, exception_faults::with_fault, other_targets::other_targets,
+        Change, Experiment, Experimenter, FailingRun, other_targets::other_targets,
         variations::Variation,
     },
     Confirmer, FixStatus, FixValidation,
+    near::sets_of_design,
     other_faults::{Trial, VARIED_SHARE},
 };
 use crate::{engine::api::guarantees::Exception, search::prelude::*};
 
-/// The seeds for each fault of an exception.
-const SEEDS_PER_FAULT: u64 = 16;
-/// Other targets alone get this fraction of the remaining budget, because the later tests must finish.
+/// Other targets get this fraction of the remaining budget, because the later tests must finish.
 const REST_DIVISOR: u64 = 4;
 /// It lies beyond the seeds of the other variations.
 const FIRST_SEED: u64 = 20_001;
-/// The faults that skew clocks. If the scenario has one, a design may only have moved it to other clocks.
-const CLOCK_FAULTS: [&str; 3] = ["offset_max", "client_offset_max", "JumpClock"];
+/// The number of pairs of mitigations that are tested.
+const PAIRS_MAX: usize = 3;
 
-/// An exception that still applies with a change.
-#[derive(Clone, Debug)]
-pub(crate) struct KeptException {
-    pub(crate) exception: Exception,
-    /// Those of its faults with which the change has been run.
-    pub(crate) tried: Vec<&'static str>,
+/// Returns the exceptions that void the failure's property with a change. A guard's minimal run lacks
+/// most faults, so those of its original count too.
+fn exceptions_with(failing: &FailingRun<'_>, change: &Change) -> Vec<Exception> {
+    let original = failing.original_with(&sets_of_design(&change.sets));
+    let plans = [failing.plan_with(&change.sets), original];
+    let mut all = Vec::new();
+    for plan in plans.into_iter().flatten() {
+        for exception in plan.exceptions_in_force(&failing.target.property) {
+            if !all.contains(&exception) {
+                all.push(exception);
+            }
+        }
+    }
+    all
 }
 
-/// The runs that try one thing.
-struct Series {
-    /// The fault of an exception, or `None` for other targets of the scenario's own.
-    fault: Option<&'static str>,
-    variations: Vec<Variation>,
+fn is_among(exception: &Exception, others: &[Exception]) -> bool {
+    others.iter().any(|other| other.why == exception.why)
 }
 
 impl Confirmer<'_> {
-    /// Lowers the status of a fix that such a run refutes, and otherwise lists its exceptions.
-    pub(super) fn try_exceptions(
+    /// Returns whether a change restores a step that guards the property, or leaves nothing else that
+    /// could explain the failure.
+    pub(super) fn restores_safeguard(&self, failing: &FailingRun<'_>, change: &Change) -> bool {
+        let changed = change.restores_step().then(|| failing.plan_with(&change.sets)).flatten();
+        let Some(changed) = changed else { return false };
+        let property = &failing.target.property;
+        let is_restored =
+            |label| failing.plan.setup.is_ablated(label) && !changed.setup.is_ablated(label);
+        let mut steps = (0..).zip(changed.catalog.steps);
+        if steps.any(|(label, step)| is_restored(label) && step.guards == property) {
+            return true;
+        }
+        changed.setup.ablated == 0
+            && self.own_exceptions.is_empty()
+            && changed.declares_guarantee(failing.registry, property)
+    }
+
+    /// Accepts a restored safeguard although other runs violate the property, if only an exception that
+    /// does not explain this failure can permit that.
+    pub(super) fn excuse_other_failures(
+        &self,
+        failing: &FailingRun<'_>,
+        (change, plan): (&Change, &Plan),
+        mut objection: FixValidation,
+    ) -> FixValidation {
+        let is_violation = matches!(objection.status, FixStatus::OnlyThisSeed | FixStatus::Rarer);
+        let has_all_steps = change.restores_step() && plan.setup.ablated == 0;
+        if is_violation && has_all_steps && self.own_exceptions.is_empty() {
+            objection.exceptions = exceptions_with(failing, change);
+        }
+        if !objection.exceptions.is_empty() {
+            objection.status = FixStatus::Fixes;
+            objection.reason += ", for another reason";
+        }
+        objection
+    }
+
+    /// Makes a change a mitigation if omitted steps explain the failure, and its run still skips one.
+    pub(super) fn apply_omissions(
         &self,
         experimenter: &mut Experimenter<'_>,
         (change, plan): (&Change, &Plan),
         fix: &mut FixValidation,
     ) {
         let failing = experimenter.failing;
-        let property = &failing.target.property;
-        let kept = plan.exceptions_in_force(property);
-        if kept.is_empty() && plan.declares_guarantee(failing.registry, property) {
+        let is_explained_by_steps = plan.setup.ablated != 0
+            && self.own_exceptions.is_empty()
+            && failing.plan.declares_guarantee(failing.registry, &failing.target.property);
+        if !is_explained_by_steps || change.restores_step() {
             return;
         }
-        let (faults, mut variations) = interleave(series_for(plan, &kept));
-        if kept.is_empty() {
-            let affordable = experimenter.remaining() / REST_DIVISOR / experimenter.original.cost;
-            variations.truncate(affordable as usize);
+        let Some(run) = experimenter.capture(plan) else { return };
+        let mut steps = run.entries.iter().filter(|entry| entry.kind == TraceKind::Step);
+        if let Some(skip) = steps.find(|entry| plan.setup.is_ablated(entry.label)) {
+            let step = plan.catalog.steps[usize::from(skip.label)].name;
+            fix.reason = format!("no swept seed has this violation, but {step} is still skipped");
+            (fix.status, fix.needs_budget) = (FixStatus::Mitigation, false);
         }
+    }
+
+    /// Lists the exceptions that a change keeps, and lowers its status if they make it a mitigation.
+    pub(super) fn apply_exceptions(
+        &self,
+        failing: &FailingRun<'_>,
+        change: &Change,
+        fix: &mut FixValidation,
+    ) {
+        fix.exceptions = exceptions_with(failing, change);
+        if fix.exceptions.is_empty() || change.restores_step() {
+            return;
+        }
+        let before = exceptions_with(failing, &Change::NONE);
+        let reason = if fix.exceptions.iter().any(|it| is_among(it, &self.own_exceptions)) {
+            "no swept seed has this violation, but its cause remains"
+        } else if fix.exceptions.iter().any(|it| !is_among(it, &before)) {
+            "no swept seed has this violation, but it permits this violation in another way"
+        } else {
+            return;
+        };
+        fix.exceptions.retain(|it| is_among(it, &self.own_exceptions) || !is_among(it, &before));
+        (fix.status, fix.needs_budget) = (FixStatus::Mitigation, false);
+        reason.clone_into(&mut fix.reason);
+    }
+
+    /// If the failure has several exceptions, returns pairs of a mitigation that lifts some of them and
+    /// a change that lifts the others.
+    pub(in crate::search::why) fn complete_mitigations(
+        &self,
+        failing: &FailingRun<'_>,
+        candidates: &[Experiment],
+    ) -> Vec<Change> {
+        if self.own_exceptions.len() < 2 {
+            return Vec::new();
+        }
+        let count_own = |change: &Change| {
+            let kept = exceptions_with(failing, change);
+            self.own_exceptions.iter().filter(|own| is_among(own, &kept)).count()
+        };
+        let mut partial: Vec<&Experiment> = candidates.iter().collect();
+        partial.retain(|it| (1..self.own_exceptions.len()).contains(&count_own(&it.change)));
+
+        let mut pairs = Vec::new();
+        for (index, first) in partial.iter().enumerate() {
+            let later = partial[index + 1..].iter();
+            let combined = later.filter_map(|second| first.change.and(&second.change));
+            pairs.extend(combined.filter(|pair| count_own(pair) == 0));
+        }
+        pairs.truncate(PAIRS_MAX);
+        pairs
+    }
+
+    /// Lowers the status of a fix without a guarantee, if it fails once the faults hit other nodes.
+    pub(super) fn try_other_targets(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        (change, plan): (&Change, &Plan),
+        fix: &mut FixValidation,
+    ) {
+        let failing = experimenter.failing;
+        if fix.exceptions.is_empty()
+            && plan.declares_guarantee(failing.registry, &failing.target.property)
+        {
+            return;
+        }
+        let numbered = (FIRST_SEED..).zip(other_targets(plan));
+        let mut variations: Vec<Variation> =
+            numbered.map(|(seed, sets)| Variation::new(Seed(seed), &sets)).collect();
+        let wanted = variations.len();
+        let affordable = experimenter.remaining() / REST_DIVISOR / experimenter.original.cost;
+        variations.truncate(affordable as usize);
 
         let mut trial = Trial::new(experimenter, VARIED_SHARE);
-        let mut tried = Vec::new();
-        let mut refuting = None;
+        let mut tried = 0;
         experimenter.vary(&change.sets, &variations, self.events_max(), &mut |variation, seen| {
-            let fault = faults[(variation.seed.0 - FIRST_SEED) as usize];
-            tried.extend(fault.filter(|fault| !tried.contains(fault)));
-            refuting = fault;
+            tried = variation.seed.0 + 1 - FIRST_SEED;
             trial.add(&seen, seen.evidence(variation.seed, &variation.sets))
         });
         fix.varied_runs += trial.passed;
         if let Some(evidence) = trial.failure {
-            let reason = match refuting {
-                Some(fault) => format!("it still fails with the fault `{fault}`"),
-                None => "it still fails when the faults hit other nodes".to_owned(),
-            };
+            let reason = "it still fails when the faults hit other nodes";
             *fix = FixValidation::new(FixStatus::Rarer, reason, evidence);
-        }
-        for exception in kept {
-            let tried = exception.faults.iter().copied().filter(|it| tried.contains(it)).collect();
-            fix.exceptions.push(KeptException { exception, tried });
-        }
-    }
-}
-
-fn series_for(plan: &Plan, kept: &[Exception]) -> Vec<Series> {
-    let mut faults: Vec<&'static str> = Vec::new();
-    let of_clocks = CLOCK_FAULTS.iter().filter(|_| !kept.is_empty());
-    for fault in kept.iter().flat_map(|exception| exception.faults).chain(of_clocks) {
-        if !faults.contains(fault) {
-            faults.push(fault);
+        } else if variations.len() < wanted {
+            fix.add_remark(&format!(
+                "the budget allowed only {tried} of {wanted} other targets of the faults"
+            ));
         }
     }
-
-    let variation = |sets: Vec<_>| Variation::new(Seed(0), &sets);
-    let targets = other_targets(plan).into_iter().map(variation).collect();
-    let mut series = vec![Series { fault: None, variations: targets }];
-    for fault in faults {
-        let variations = (0..SEEDS_PER_FAULT).filter_map(|index| with_fault(plan, fault, index));
-        series.push(Series { fault: Some(fault), variations: variations.map(variation).collect() });
-    }
-    series
-}
-
-/// Takes turns among the series, so that a small budget reaches each, and gives each run a seed.
-/// Returns the fault of each variation beside it.
-fn interleave(series: Vec<Series>) -> (Vec<Option<&'static str>>, Vec<Variation>) {
-    let mut queues: Vec<_> =
-        series.into_iter().map(|it| (it.fault, it.variations.into_iter())).collect();
-    let mut faults = Vec::new();
-    let mut variations = Vec::new();
-    while !queues.is_empty() {
-        queues.retain_mut(|(fault, queue)| {
-            let Some(variation) = queue.next() else { return false };
-            variations
-                .push(Variation { seed: Seed(FIRST_SEED + faults.len() as u64), ..variation });
-            faults.push(*fault);
-            true
-        });
-    }
-    (faults, variations)
 }

@@ -13,14 +13,15 @@
 use super::{
     super::{
         Change, CommandResult, Evidence, Experimenter, Override, Scope, Seeds,
-        experimenter::event_limit, fault_path, rates::FAILURES_MIN,
+        experimenter::event_limit, rates::FAILURES_MIN,
     },
     FixStatus, FixValidation,
+    avoidance::faults_at_their_times,
     totals::Totals,
 };
 use crate::{
     base::playground_module::not_in_playground,
-    scenario::{guard, load::edit, write::line},
+    scenario::load::edit,
     search::{
         guard::{MINIMAL_SEED, Part},
         near::NearBudget,
@@ -69,6 +70,7 @@ pub(super) struct NearPass {
     evidence: Evidence,
     /// The reason that this is no evidence of a fix.
     doubt: Option<String>,
+    is_exercised: bool,
     /// A fault that follows the first and no longer fires. A repair can remove its trigger too.
     idle_fault: Option<String>,
 }
@@ -90,7 +92,7 @@ impl NearRuns {
             return Some(near);
         }
         let minimal = failing.load_with(&guard, &[])?;
-        let sets = faults_at_their_times(experimenter, &minimal).unwrap_or_default();
+        let sets = timed_faults(experimenter, &minimal);
         if !sets.is_empty() {
             near.timed = Self::measure(experimenter, near.text.clone(), sets).map(Box::new);
         }
@@ -204,7 +206,7 @@ impl NearRuns {
         let is_decided = is_exercised && !changed.has_unknown;
         let result = if is_decided { CommandResult::Holds } else { CommandResult::Inconclusive };
         let evidence = self.evidence(Seeds::UpTo(changed.seeds), result);
-        NearPass { evidence, doubt, idle_fault }
+        NearPass { evidence, doubt, is_exercised, idle_fault }
     }
 }
 
@@ -217,6 +219,7 @@ impl NearPass {
         }
         if let Some(doubt) = self.doubt {
             (fix.status, fix.reason) = (FixStatus::Unconfirmed, doubt);
+            fix.is_unexercised = !self.is_exercised;
         } else if let Some(remark) = self.idle_fault {
             fix.has_idle_fault = true;
             fix.add_remark(&remark);
@@ -225,21 +228,23 @@ impl NearPass {
 }
 
 /// Runs the original of a guard with a change that passes its minimal or near runs, which judge too
-/// little to show the change's side effects.
+/// little to show the change's side effects. If those no longer exercise the property, the original
+/// decides, as it does in a sweep of the guard.
 pub(super) fn try_original(
     experimenter: &mut Experimenter<'_>,
     change: &Change,
     fix: &mut FixValidation,
 ) {
     let failing = experimenter.failing;
-    let flag = [(guard::FLAG.to_owned(), String::new())];
-    let changed = failing.plan_with(&[&flag[..], &sets_of_design(&change.sets)].concat());
-    let (Some(unchanged), Some(changed)) = (failing.plan_with(&flag), changed) else { return };
+    let changed = failing.original_with(&sets_of_design(&change.sets));
+    let (Some(unchanged), Some(changed)) = (failing.original_with(&[]), changed) else { return };
 
+    let mut totals = Totals::default();
     let mut cost_left = share(experimenter, ORIGINAL_SHARE);
     let mut failure = None;
     experimenter.sweep(&changed, 1..=ORIGINAL_SEEDS_MAX, u64::MAX, &mut |seed, seen| {
         cost_left = cost_left.saturating_sub(seen.cost);
+        totals.add(&seen, &failing.target.property);
         let harm = seen.failures.into_iter().find(|failure| {
             failure.property == failing.target.property || change.may_cause(failure)
         });
@@ -250,7 +255,15 @@ pub(super) fn try_original(
             ControlFlow::Continue(())
         }
     });
-    let Some((seed, property)) = failure else { return };
+    let Some((seed, property)) = failure else {
+        let is_decided = totals.seeds > 0 && !totals.has_unknown;
+        if fix.is_unexercised && is_decided && totals.is_exercised(&failing.target.property) {
+            let seeds = Seeds::UpTo(totals.seeds);
+            let evidence = evidence(Scope::Original, seeds, CommandResult::Holds);
+            *fix = FixValidation::new(FixStatus::Fixes, "", evidence);
+        }
+        return;
+    };
 
     let evidence = evidence(Scope::Original, Seeds::One(seed), CommandResult::Violated);
     if property == failing.target.property {
@@ -289,32 +302,13 @@ fn evidence(scope: Scope, seeds: Seeds, result: CommandResult) -> Evidence {
 }
 
 /// Returns the overrides that inject each triggered fault at the time at which the minimal run has it.
-fn faults_at_their_times(
-    experimenter: &mut Experimenter<'_>,
-    minimal: &Plan,
-) -> Option<Vec<Override>> {
+fn timed_faults(experimenter: &mut Experimenter<'_>, minimal: &Plan) -> Vec<Override> {
     if experimenter.remaining() == 0 {
-        return None;
+        return Vec::new();
     }
     let run = CapturedRun::of(minimal, Seed(MINIMAL_SEED), experimenter.failing.catch).run;
     _ = experimenter.charge(experimenter.failing.cost_of(run.counters.events));
-    let scenario = &minimal.scenario;
-    let mut sets = Vec::new();
-    for decision in &run.decisions {
-        let RandomDecision::Strike(injection) = decision else { continue };
-        let id = &minimal.setup.rules[usize::from(injection.rule)].id;
-        let index = scenario.faults.iter().position(|fault| fault.id == *id)?;
-        let fault = &scenario.faults[index];
-        if matches!(fault.when, TriggerSpec::At(_)) || injection.what.is_about_a_message() {
-            continue;
-        }
-        let path = fault_path(index, id);
-        sets.push((format!("{path}.when"), line(&TriggerSpec::At(injection.at))));
-        if let Some(node) = fault.target_name() {
-            sets.push((format!("{path}.do.node"), line(&TargetNode::Node(node))));
-        }
-    }
-    Some(sets)
+    faults_at_their_times(minimal, &run, &|_| true)
 }
 
 /// Writes the guard of the failing run, and charges the runs to the budget.

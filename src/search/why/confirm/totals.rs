@@ -94,6 +94,8 @@ pub(super) struct Totals {
     /// The number of seeds that do not exercise a property, and that do not fire a scripted fault.
     unexercised: Table<&'static str, u64>,
     unfired: Table<usize, u64>,
+    /// The number of seeds in which a fault has no effect, by its id.
+    idle_faults: Table<String, u64>,
     /// Whether any verdict is unknown in some seed, and whether that of the investigated property is.
     pub(super) has_unknown: bool,
     is_unknown: bool,
@@ -117,6 +119,9 @@ impl Totals {
         for (rule, _) in &observation.unfired {
             *self.unfired.entry_or_default(*rule) += 1;
         }
+        for id in &observation.idle_faults {
+            *self.idle_faults.entry_or_default(id.clone()) += 1;
+        }
         if !observation.is_discarded {
             self.has_unknown |= observation.has_unknown;
             self.is_unknown |= observation.is_unknown();
@@ -139,6 +144,10 @@ impl Totals {
     /// Returns the number of seeds in which a scripted fault has fired.
     pub(super) fn firing(&self, rule: usize) -> u64 {
         self.seeds - self.unfired.get(&rule).copied().unwrap_or(0)
+    }
+
+    pub(super) fn is_always_idle(&self, fault: &str) -> bool {
+        self.idle_faults.get(fault) == Some(&self.seeds)
     }
 
     /// Returns the result of `sweep`.
@@ -192,12 +201,14 @@ pub(super) fn compare(
     let mut violations = changed.violations.iter().filter(|_| !restores_step);
     let worse = violations.find(|(other, count)| has_risen(baseline.violating(other), **count));
     let mut needs_budget = false;
+    let mut is_unexercised = false;
     let (status, reason) = if let Some((other, count)) = worse {
         let before = baseline.violating(other);
         (FixStatus::Rejected, format!("seeds that violate {other} rise from {before} to {count}"))
     } else if completed < WORK_PERCENT_MIN && !is_compared_per_handler && !restores_step {
         (FixStatus::Rejected, less_work)
     } else if !is_exercised && !is_about_symptoms {
+        is_unexercised = true;
         (FixStatus::Unconfirmed, format!("{property} is no longer exercised"))
     } else if occasions < WORK_PERCENT_MIN && !may_check_less {
         (FixStatus::Unconfirmed, format!("{property} is exercised only {occasions} % as often"))
@@ -207,7 +218,8 @@ pub(super) fn compare(
         (FixStatus::Unconfirmed, reason)
     } else {
         let mut costs = Vec::new();
-        if completed < SIDE_EFFECT_PERCENT {
+        // The few requests of a minimal run are those that only the bug lets succeed.
+        if completed < SIDE_EFFECT_PERCENT && !(restores_step && required.guarded.is_some()) {
             costs.push(format!("as a side effect, {less_work}"));
         }
         let (known, uncovered): (Vec<&str>, Vec<&str>) = changed
@@ -230,6 +242,7 @@ pub(super) fn compare(
     FixValidation {
         exposes_other,
         needs_budget,
+        is_unexercised,
         completed_percent: completed,
         ..FixValidation::new(status, reason, evidence)
     }
