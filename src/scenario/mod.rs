@@ -63,5 +63,6 @@ pub(crate) mod crash_images;
 pub mod custom_history;
 pub(crate) mod file_system;
 pub(crate) mod findings;
+pub(crate) mod search_bounds;
 
 pub mod catalogue;

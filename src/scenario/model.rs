@@ -17,6 +17,7 @@ use super::{
     faults::is_default,
     guard,
     script::ScriptText,
+    search_bounds::SearchBounds,
     selection::{NodeGroup, Occurrences},
 };
 use crate::engine::storage::file_system::FileSystem;
@@ -117,6 +118,9 @@ crate::settings! {
         /// Makes the scenario a regression test of one property.
         #[serde(default, deserialize_with = "stated")]
         pub(crate) guard: Option<guard::GuardSettings> as guard::GuardSettings,
+        /// In the `original` of a guard, the search of `explore` that every sweep repeats.
+        #[serde(default, deserialize_with = "stated")]
+        pub(crate) search: Option<SearchBounds> as SearchBounds,
         /// In a guard, the sections with which its bug was found.
         #[serde(default)]
         pub original: DeferredValue,
@@ -160,6 +164,7 @@ pub const SECTIONS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<TieBreak>("ties"),
     ArgumentSchema::of::<Expect>("expect"),
     ArgumentSchema::of::<guard::GuardSettings>("guard"),
+    ArgumentSchema::of::<SearchBounds>("search"),
 ];
 
 /// A placeholder for a value that serde skips, and a registry entry or the loader parses.

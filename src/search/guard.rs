@@ -1,7 +1,7 @@
 //! The rules for a sweep of a guard.
 //!
 //! ```text
-//!   the minimal run ──▶ the seed that first failed ──▶ near runs ──▶ the sweep's seeds, in `original`
+//!   the minimal run ──▶ the seed that first failed ──▶ near runs ──▶ its search ──▶ the sweep's seeds
 //!         └ fails: the sweep is of this run alone ┴ likewise ┘
 //! ```
 //!
@@ -9,7 +9,11 @@
 //! scenario and one list of seeds, so the earlier runs decide which scenario and seeds those are. Every
 //! shard repeats the two pinned runs, and so reaches the same header; only the first shard reports them.
 //! The shards divide the near runs, and one that finds a failure reports it as a whole sweep.
+//!
+//! A correction of the models could hide the bug from the saved runs, so they keep the file's version. The
+//! sweep's seeds use today's models, because an earlier model is known to be wrong.
 
+mod exploration;
 mod reach;
 
 use super::{
@@ -20,6 +24,7 @@ use super::{
     requirements::{Requirement, Unreached},
     seeds::{Seeds, Slice},
     shrink::CapturedRun,
+    summary::{override_flag, shell_quote_path},
     sweep::{JobExecutor, SweepParams, sum_blocks},
 };
 use crate::{
@@ -29,10 +34,12 @@ use crate::{
         accounting::Account,
         guard::{self, GuardSettings},
         load::Override,
-        model::Expect,
+        model::{Expect, OTHERS},
+        version::{self, ModelVersion},
     },
     search::prelude::*,
 };
+use exploration::Exploration;
 use serde::{Deserialize, Serialize};
 
 /// The seed of a minimal run.
@@ -41,18 +48,25 @@ pub(crate) const MINIMAL_SEED: u64 = 1;
 /// A scenario, and the header of its sweep.
 pub(crate) type Swept<'a> = (&'a Plan, &'a SweepHeader);
 
-/// A scenario of a guard, other than its original.
+/// A scenario of a guard, other than its original as the file has it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
     Minimal,
     Near,
+    /// The original, with the current version of the models.
+    Current,
 }
 
 impl Part {
     /// Returns the overrides that name this part: its flag, and those of `sets` that apply to it.
     pub(crate) fn sets(self, sets: &[Override]) -> Vec<Override> {
-        let flag = (self == Self::Near).then(|| (guard::NEAR_FLAG.to_owned(), String::new()));
-        flag.into_iter().chain(self.shared(sets)).collect()
+        let flag = |name: &str| (name.to_owned(), String::new());
+        let own = match self {
+            Self::Minimal => Vec::new(),
+            Self::Near => vec![flag(guard::NEAR_FLAG)],
+            Self::Current => vec![flag(guard::FLAG), current_version()],
+        };
+        [own, self.shared(sets)].concat()
     }
 
     /// Returns those overrides of a sweep that also change this part.
@@ -60,6 +74,7 @@ impl Part {
         let applies = match self {
             Self::Minimal => guard::applies_to_minimal_run,
             Self::Near => guard::applies_to_near_runs,
+            Self::Current => |path: &str| path != guard::FLAG,
         };
         sets.iter().filter(|(path, _)| applies(path)).cloned().collect()
     }
@@ -74,8 +89,23 @@ impl Part {
                 "the guard's near runs are skipped, because they do not load: {error}; `splitbrain \
                  check --near` shows the line to correct"
             ),
+            Self::Current => format!(
+                "the guard's seeds keep its version of the models, because its original does not \
+                 load with version {}: {error}",
+                ModelVersion::CURRENT
+            ),
         }
     }
+}
+
+fn current_version() -> Override {
+    (version::FIELD.to_owned(), ModelVersion::CURRENT.to_string())
+}
+
+/// Returns the overrides of a guard's sweep, without those that select its original.
+pub(super) fn without_part(mut sets: Vec<Override>) -> Vec<Override> {
+    sets.retain(|set| set.0 != guard::FLAG && *set != current_version());
+    sets
 }
 
 /// What the runs before a guard's seeds have shown. A shard writes it into its last line.
@@ -186,7 +216,70 @@ impl PinnedRuns<'_> {
         if report.skipped.is_none() {
             self.run_near((plan, header), &settings, &mut report);
         }
+        if !report.is_near_failure {
+            self.use_current_models((plan, header), &mut report);
+            self.repeat_search((plan, header), &settings, &mut report);
+        }
         report
+    }
+
+    fn use_current_models(
+        &self,
+        (plan, header): (&mut Plan, &mut SweepHeader),
+        report: &mut GuardReport,
+    ) {
+        let (saved, current) = (plan.version(), ModelVersion::CURRENT);
+        let mut sets = header.sets.iter().chain(&header.variation);
+        if saved == current || sets.any(|(path, _)| path == version::FIELD) {
+            return;
+        }
+        match (self.load)(Part::Current) {
+            Ok((updated, SweepHeader { sets, digest, rules, .. })) => {
+                *plan = updated;
+                (header.sets, header.digest, header.rules) = (sets, digest, rules);
+                report.note += &format!(
+                    "; its saved runs keep version {saved} of the models, and the other seeds use \
+                     version {current}"
+                );
+            }
+            Err(error) => _ = report.skipped.get_or_insert(Part::Current.skipped(&error)),
+        }
+    }
+
+    /// Repeats the search of `explore` that has found the bug, if one has.
+    fn repeat_search(
+        &self,
+        (plan, header): (&Plan, &mut SweepHeader),
+        settings: &GuardSettings,
+        report: &mut GuardReport,
+    ) {
+        let Some(search) = &plan.scenario.search else { return };
+        let is_ignored = |property: &str| {
+            property != settings.property
+                && property != PANIC
+                && settings.ignores.iter().any(|name| name == property || name == OTHERS)
+        };
+        let unfinished = match search.repeat(plan, self.catch) {
+            Exploration::Passed(states) => {
+                report.note += &format!("; its search finds no violation in {states}");
+                return;
+            }
+            Exploration::Violated { property } if is_ignored(&property) => {
+                format!("it ends at a violation of {property}, which the guard ignores")
+            }
+            Exploration::Violated { property } => {
+                let sets = header.sets.iter().chain(&header.variation);
+                let flags: String = sets.map(|set| override_flag("--set", set)).collect();
+                let file = shell_quote_path(&header.scenario);
+                report.note += "; its search still finds a violation";
+                let command = format!("splitbrain explore {file}{flags}{}", search.flags());
+                header.requirements.push(Requirement::Explored { property, command });
+                return;
+            }
+            Exploration::Unfinished(reason) => reason,
+        };
+        report.note += &format!("; its search has no result: {unfinished}");
+        header.requirements.push(Requirement::Unreached(Unreached::Unexplored));
     }
 
     fn run_seed(&mut self, (plan, header): Swept<'_>, seed: u64) -> SweepStats {

@@ -45,6 +45,8 @@ pub enum Requirement {
     Unreached(Unreached),
     /// The scenario is a guard, and this fault has a random trigger. One such fault must fire.
     RandomFault { fault: String },
+    /// The search that a guard repeats has found a violation, which the command shows. No seeds meet this.
+    Explored { property: String, command: String },
 }
 
 /// The reason why no pinned run of a guard reaches its bug.
@@ -53,6 +55,8 @@ pub enum Unreached {
     /// The guard has no seed, and its minimal run does not load.
     NoPinnedRun,
     Discarded,
+    /// The search that has found the bug has ended without a result.
+    Unexplored,
 }
 
 impl Unreached {
@@ -61,6 +65,7 @@ impl Unreached {
             Self::NoPinnedRun => {
                 "the guard's minimal run does not load, and no seed is known to reach its bug"
             }
+            Self::Unexplored => "the guard's search has no result",
             Self::Discarded => {
                 "the protocol's assumptions discard the runs that showed the guard's bug: if the \
                  assumptions are right, delete the guard"
@@ -104,6 +109,14 @@ impl Requirement {
             Self::Floor(floor) => Some(floor),
             _ => None,
         }
+    }
+
+    /// Returns the floors that a user has given. Those of `Sometimes` rules come from the scenario.
+    pub(super) fn of_user(all: &[Self]) -> impl Iterator<Item = &CoverageFloor> {
+        let is_implied = |floor: &CoverageFloor| {
+            all.iter().any(|it| matches!(it, Self::Sometimes { property } if Self::one_seed(property).floor() == Some(floor)))
+        };
+        all.iter().filter_map(Self::floor).filter(move |floor| !is_implied(floor))
     }
 
     fn of_reachability_rules(plan: &Plan) -> Vec<Self> {

@@ -40,6 +40,18 @@ pub enum Seeds {
 }
 
 impl Seeds {
+    /// Returns the arguments of `sweep` that select these seeds.
+    pub(crate) fn arguments(&self) -> String {
+        match self {
+            Self::Range { first: 1, count } => format!("-n {count}"),
+            Self::Range { first, count } => format!("-n {count} --start {first}"),
+            Self::List(seeds) => {
+                let seeds: Vec<String> = seeds.iter().map(u64::to_string).collect();
+                format!("--seeds {}", seeds.join(","))
+            }
+        }
+    }
+
     /// A range of seeds.
     ///
     /// # Errors

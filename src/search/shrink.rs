@@ -418,6 +418,7 @@ impl Shrinker<'_> {
         }
         self.runs += 1;
         let plan = plan_in_mode(self.context.registry, &candidate, self.mode);
+        let plan = plan.filter(|plan| !self.checks.has_new_exception(plan, self.target));
         let failing = plan.filter(|plan| self.fails_within_limit(plan));
         let cause = failing.map(|plan| self.cause_of(draft, &plan));
         self.tried.insert(hash, cause);

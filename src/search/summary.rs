@@ -27,7 +27,9 @@ pub use json::to_json;
 
 use super::{
     confidence::{Interval, percent, wilson},
+    guard,
     quarantine::KnownFailure,
+    requirements::Requirement,
     sweep::{SweepResult, SweepStopReason},
     sweep_account::Bound,
     sweep_stats::{FailureSummary, PropertyStats},
@@ -114,6 +116,21 @@ pub(crate) fn render_text(
 /// Returns the command that reproduces one seed of a sweep.
 pub fn reproduce_command(header: &SweepHeader, seed: u64) -> String {
     run_command(&header.scenario, seed, &[&header.sets[..], &header.variation].concat())
+}
+
+/// Returns the command that repeats a sweep, with all its shards.
+pub(crate) fn sweep_command(header: &SweepHeader, result: &SweepResult) -> String {
+    let scenario = shell_quote_path(&header.scenario);
+    let mut command = format!("splitbrain sweep {scenario} {}", header.seeds.arguments());
+    for floor in Requirement::of_user(&header.requirements) {
+        command += &format!(" --require-exercised {}", shell_quote(&floor.to_string()));
+    }
+    let mut sets = [&header.sets[..], &header.variation].concat();
+    if result.coverage.guard.is_some() {
+        sets = guard::without_part(sets);
+    }
+    command.extend(sets.iter().map(|set| override_flag("--set", set)));
+    command + &program_flags()
 }
 
 /// Returns the command that runs one seed of a scenario with `--set` overrides.

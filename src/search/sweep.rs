@@ -90,6 +90,14 @@ impl SweepHeader {
         SeedBlocks::of(&self.seeds, &self.protocol, self.properties.iter().map(String::as_str))
     }
 
+    /// Returns the property that a guard's search has found violated, and the command that shows it.
+    pub(super) fn explored_violation(&self) -> Option<(&str, &str)> {
+        self.requirements.iter().find_map(|requirement| match requirement {
+            Requirement::Explored { property, command } => Some((&**property, &**command)),
+            _ => None,
+        })
+    }
+
     pub(super) fn floors(&self) -> impl Iterator<Item = &CoverageFloor> {
         self.requirements.iter().filter_map(Requirement::floor)
     }

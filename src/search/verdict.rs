@@ -90,6 +90,9 @@ pub fn verdict(header: &SweepHeader, result: &SweepResult) -> SweepVerdict {
         parts.extend(others.iter().map(|(property, seeds)| format!("{property} in {seeds}")));
         return SweepVerdict::NotAsExpected(join_with_and(&parts));
     }
+    if let Some((property, _)) = header.explored_violation() {
+        return SweepVerdict::NotAsExpected(format!("the guard's search violates {property}"));
+    }
     let is_slice = header.slice.of > 1;
     let has_no_block = is_slice && header.slice.blocks(header.blocks().count()) == 0;
     if stats.seeds == 0 && !has_no_block {

@@ -17,6 +17,7 @@ use crate::{
 };
 use serde_json::Value;
 use splitbrain::{prelude::Registry, testing::Sweep};
+use std::process::Command;
 
 const REPAIR: &str = "--set ablate=[]";
 
@@ -204,16 +205,66 @@ fn shrink_says_when_few_seeds_have_the_bug() {
 }
 
 #[test]
-fn a_guard_of_a_counterexample_names_the_search_to_repeat() {
+fn a_guard_of_a_counterexample_repeats_its_search() {
     let guarded = Guarded::lost_decision("explored");
-    let search = "explore s.ron --operations 1 --crashes 2";
-    guarded.expect(1, &format!("{search} -o path.ron"));
-    let screen = guarded.expect(0, "shrink path.ron@1 --guard -o pinned.ron");
-    let advice = format!("repeat the search: splitbrain {search}");
-    assert_contains(&screen, &["it pins one schedule", &advice]);
-    assert_contains(&guarded.0.read("pinned.ron"), &[&advice]);
-    guarded.expect(1, "sweep pinned.ron -n 1");
-    guarded.expect(0, &format!("sweep pinned.ron -n 1 {REPAIR}"));
+    guarded.expect(1, "explore s.ron --operations 1 --crashes 2 -o path.ron");
+    assert!(!guarded.expect(0, "shrink path.ron@1 --guard -o g.ron").contains("one schedule"));
+    guarded.expect(1, "sweep g.ron -n 1");
+    let repaired = guarded.expect(0, &format!("sweep g.ron -n 1 {REPAIR}"));
+    assert_contains(&repaired, &["its search finds no violation in all"]);
+
+    // The saved runs miss another bug of this kind, which the search reaches.
+    let blind = "sweep g.ron -n 1 --set ablate=[\"ForcePromise\"]";
+    let failure = guarded.json(&format!("{blind} -f json"));
+    assert_eq!(failure["verdict"], "not_as_expected", "{failure}");
+    let screen = guarded.expect(1, blind);
+    let next = screen.lines().last().unwrap().split_once("splitbrain ").unwrap().1;
+    assert!(next.starts_with("explore g.ron --original"), "{screen}");
+    guarded.expect(1, &next.replace('\'', ""));
+}
+
+#[test]
+fn the_other_seeds_of_an_old_guard_use_the_current_models() {
+    let guarded = Guarded::lost_decision("versions");
+    let sweep = format!("sweep g.ron -n 2 {REPAIR}");
+    assert!(!guarded.expect(0, &sweep).contains("of the models"));
+    let text = guarded.0.read("g.ron");
+    let line = text.lines().find(|line| line.trim_start().starts_with("version:")).unwrap();
+    let current = line.trim_matches(|letter: char| !letter.is_ascii_digit());
+    guarded.edit(line, "    version: 6,");
+    let both = format!("keep version 6 of the models, and the other seeds use version {current}");
+    assert_contains(&guarded.expect(0, &sweep), &[&both]);
+
+    // Only the sweep's own seeds have a wiped disk.
+    let wipes = r#"--set faults[0].do.disk=Wipe --set budget=Unlimited --set guard.seed=None"#;
+    let screen = guarded.expect(1, &format!("sweep g.ron -n 200 {REPAIR} {wipes}"));
+    assert_contains(&screen, &[&format!("--original --set version={current}")]);
+}
+
+#[test]
+fn a_shrunk_run_and_its_guard_keep_the_cause_that_the_repair_removes() {
+    let guarded = Guarded::empty("cause");
+    guarded.0.write("s.ron", &read_file("tests/search/why/models/rot_without_checksum.ron"));
+    assert!(!guarded.expect(0, "run s.ron@1").contains("Until the last batch is sealed"));
+    guarded.expect(0, "shrink s.ron@1 --guard -o g.ron");
+    guarded.expect(1, "sweep g.ron -n 100");
+    let repaired = guarded.json(&format!("sweep g.ron -n 100 {REPAIR} -f json"));
+    assert_eq!(repaired["failures"].as_array().unwrap().len(), 0, "{repaired}");
+}
+
+#[cfg(unix)]
+#[test]
+fn a_guard_stays_in_place_if_its_successor_cannot_be_written() {
+    let guarded = Guarded::lost_decision("full_disk");
+    guarded.0.write("g.ron", "old");
+    let program = env!("CARGO_BIN_EXE_splitbrain");
+    // One block holds the backup, but not the new guard.
+    let line = r#"trap '' XFSZ; ulimit -f 1; "$0" shrink s.ron@5 --guard -o g.ron"#;
+    let folder = guarded.0.command(&[]).get_current_dir().unwrap().to_owned();
+    let output = Command::new("sh").args(["-c", line, program]).current_dir(&folder).output();
+    assert_eq!(output.unwrap().status.code(), Some(2));
+    assert_eq!(guarded.0.read("g.ron"), "old");
+    assert!(!folder.join("g.ron.bak").exists());
 }
 
 #[test]

@@ -8,6 +8,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+mod premises;
 mod protocols;
 mod searches;
 mod skipped;

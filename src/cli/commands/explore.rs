@@ -39,6 +39,7 @@ use crate::{
     report::diagnosis::regression,
     scenario::{
         script::{DeliverySpec, MessageLine},
+        search_bounds::SearchBounds,
         write::Draft,
     },
     search::{
@@ -201,10 +202,8 @@ enum NetworkMode {
 
 fn omission_parser() -> impl TypedValueParser<Value = Omission> {
     let values = Omission::ALL.map(|it| PossibleValue::new(it.name()).help(it.description()));
-    PossibleValuesParser::new(values).map(|name| {
-        let named = Omission::ALL.into_iter().find(|omission| omission.name() == name);
-        named.expect("the parser accepts only these names")
-    })
+    PossibleValuesParser::new(values)
+        .map(|name| Omission::named(&name).expect("the parser accepts only these names"))
 }
 
 impl Arguments {
@@ -436,14 +435,17 @@ fn explore_file(
         }
         (None, None) => return code,
     };
-    code.or_secondary(write_counterexample(environment, output, plan, exported))
+    let is_searched = view.sweep_violation().is_none();
+    let search = is_searched
+        .then(|| SearchBounds::of(&view.options, model.mode(), explored.report.distinct));
+    code.or_secondary(write_counterexample(environment, output, (plan, search), exported))
 }
 
 /// Writes a counterexample as a scenario, or reports why no timed run reproduces it.
 fn write_counterexample(
     environment: &Environment<'_>,
     output: &std::path::Path,
-    plan: &Plan,
+    (plan, search): (&Plan, Option<SearchBounds>),
     exported: Result<Draft, String>,
 ) -> Code {
     let draft = match exported {
@@ -454,7 +456,8 @@ fn write_counterexample(
         }
     };
     let name = shell_path(output);
-    let text = regression::counterexample_text(&draft, plan, &search_command(&environment.words));
+    let command = search_command(&environment.words);
+    let text = regression::counterexample_text(&draft, plan, &command, search.as_ref());
     if let Err(error) = environment.write_scenario(output, &text) {
         return environment.usage_error(&error);
     }

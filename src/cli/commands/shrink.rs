@@ -10,6 +10,8 @@
 //!
 //! The failure is identified by its fingerprint. Other failures found while shrinking are ignored.
 
+mod guard;
+
 use crate::{
     base::{digest::hash_text, text::plural::plural},
     checkers::Verdict,
@@ -96,7 +98,7 @@ pub(crate) fn shrink(environment: &Environment<'_>, arguments: &Arguments) -> Co
     match shrink_run(environment.registry, run, fingerprint, (runs_max, nodes)) {
         Ok(mut shrunk) => {
             let saved = match is_guard {
-                true => as_guard(environment, runs_max, &selected, &mut shrunk),
+                true => guard::strongest(environment.registry, runs_max, &selected, &mut shrunk),
                 false => Saved::DocumentedFailure(regression::scenario_text(
                     &shrunk.draft,
                     &fingerprint.property,
@@ -119,6 +121,8 @@ enum Saved {
         /// Why a sweep of it may miss the bug.
         weakness: Option<String>,
         strength: Option<Strength>,
+        /// The seed that was shrunk instead of the given one, because its guard is stronger.
+        other_seed: Option<Seed>,
     },
 }
 
@@ -137,19 +141,6 @@ impl Saved {
         let Self::Guard { weakness, .. } = self else { return None };
         weakness.as_deref()
     }
-}
-
-fn as_guard(
-    environment: &Environment<'_>,
-    runs_max: u32,
-    SelectedFailure { resolved, fingerprint, .. }: &SelectedFailure,
-    shrunk: &mut ShrinkResult,
-) -> Saved {
-    let context = ShrinkContext { registry: environment.registry, catch: &catch, runs_max };
-    let origin = Origin::new(context, &resolved.file.plan, resolved.seed);
-    let text = origin.guard_text(context, shrunk, (&resolved.address(), fingerprint));
-    let strength = Strength::of(context, &text);
-    Saved::Guard { text, strength, weakness: origin.weakness(context, &fingerprint.property) }
 }
 
 /// A failing run and the one failure selected from it.
@@ -343,6 +334,11 @@ fn format_result(
     };
     if let Some(Strength { runs, failing }) = saved.strength() {
         lines += &format!("near      the bug shows in {failing} of {}\n", plural(runs, "near run"));
+    }
+    if let Saved::Guard { other_seed: Some(seed), .. } = saved {
+        lines += &format!(
+            "          the minimal run is from seed {seed}, which gives a stronger guard\n"
+        );
     }
     if let Some(weakness) = saved.weakness() {
         lines += &format!("note      {weakness}\n");

@@ -204,7 +204,7 @@ pub(crate) fn sweep(environment: &Environment<'_>, arguments: &Arguments) -> Cod
         environment,
         arguments,
         failures_max: options.max_failures,
-        seeds: page::seed_arguments(&options.seeds),
+        seeds: options.seeds.arguments(),
         threads: ThreadPool {
             count: thread_count(options.threads),
             deadline: options.time_limit.map(deadline),

@@ -186,8 +186,13 @@ impl ResolvedRun {
     pub(crate) fn address(&self) -> String {
         match &self.recorded {
             Some((path, _)) => shell_path(path),
-            None => short_address(&ScenarioIndex::scan(), &self.file.path, self.seed, &self.sets),
+            None => self.address_of(self.seed),
         }
+    }
+
+    /// Returns the address of another seed of the same scenario.
+    pub(crate) fn address_of(&self, seed: Seed) -> String {
+        short_address(&ScenarioIndex::scan(), &self.file.path, seed, &self.sets)
     }
 
     /// Returns the run's full `SCENARIO@SEED-HASH`, with `hash`, and its overrides, quoted for a
@@ -266,7 +271,8 @@ impl Environment<'_> {
         let quoted = shell_quote_path(&arguments.run);
         self.eprint(&format!(
             "error: {run} has changed: its trace hash is now {hash:032x} (epoch {ENGINE_EPOCH}); \
-             `splitbrain replay {quoted}{}` shows where it diverges\n",
+             `splitbrain replay {quoted}{}{}` shows where it diverges\n",
+            super::shell::set_flags(&arguments.sets),
             program_flags()
         ));
         Err(Code::Diverged)

@@ -31,7 +31,7 @@ use crate::{
     search::{
         fingerprint::Fingerprint,
         floors::CoverageFloor,
-        summary::{program_flags, reproduce_command, shell_quote_path},
+        summary::{reproduce_command, sweep_command},
         sweep::SweepResult,
         sweep_stats::{FailureSummary as Group, PropertyStats},
         verdict::{SweepVerdict, verdict},
@@ -158,7 +158,7 @@ impl CiSuite {
             cases,
             warnings: Vec::new(),
         };
-        suite.add_expectation_case(&verdict);
+        suite.add_expectation_case(&verdict, sweep_command(head, swept));
         suite
     }
 
@@ -200,7 +200,7 @@ impl CiSuite {
     }
 
     /// Adds a case if the sweep did not meet its expectation and no existing case shows that.
-    fn add_expectation_case(&mut self, verdict: &SweepVerdict) {
+    fn add_expectation_case(&mut self, verdict: &SweepVerdict, reproduce: String) {
         let Some(why) = verdict.why() else { return };
         if self.cases.iter().any(|case| case.outcome.fails_build()) {
             return;
@@ -210,11 +210,7 @@ impl CiSuite {
             _ => CiOutcome::CiFailure(CiFailure {
                 message: why.to_owned(),
                 trace: String::new(),
-                reproduce: format!(
-                    "splitbrain sweep {}{}",
-                    shell_quote_path(&self.scenario),
-                    program_flags()
-                ),
+                reproduce,
                 artifacts: None,
             }),
         };

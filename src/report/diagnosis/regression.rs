@@ -18,6 +18,7 @@ use crate::{
         model::{Expect, OTHERS},
         plan::Plan,
         run::PANIC,
+        search_bounds::SearchBounds,
         write::{Draft, comment},
     },
     search::{
@@ -54,6 +55,9 @@ const SWEEP_SEEDS: u32 = 1_000;
 /// If fewer of those seeds fail, a sweep misses a changed form of the bug more than once in twenty.
 const FAILING_SEEDS_MIN: u32 = 3;
 
+/// A guard is weak unless one in this many near runs fails.
+const RUNS_PER_FAILURE_MAX: u64 = 20;
+
 /// Renders a scenario that violates `property`, with a comment above `expect` that says whether it
 /// passes or fails while the bug exists.
 pub(crate) fn scenario_text(draft: &Draft, property: &str) -> String {
@@ -70,12 +74,18 @@ pub(crate) fn search_comment(command: &str) -> String {
 }
 
 /// Renders a counterexample that this command has found in `explored`. Its one schedule may test nothing
-/// after a repair, so it keeps that scenario for the sweeps of its guard.
-pub(crate) fn counterexample_text(draft: &Draft, explored: &Plan, command: &str) -> String {
+/// after a repair, so it keeps that scenario and the bounds of the `search` for the sweeps of its guard.
+pub(crate) fn counterexample_text(
+    draft: &Draft,
+    explored: &Plan,
+    command: &str,
+    search: Option<&SearchBounds>,
+) -> String {
     let comment = search_comment(command);
     match draft.expect.violations().first() {
         Some(property) => {
-            let original = EXPLORED_NOTE.to_owned() + &guard::original_section(&explored.text);
+            let original =
+                EXPLORED_NOTE.to_owned() + &guard::original_section(&explored.text, search);
             comment + &with_sections(&scenario_text(draft, property), &original)
         }
         None => comment + &scenario_text(draft, PANIC),
@@ -95,6 +105,11 @@ pub(crate) struct Strength {
 }
 
 impl Strength {
+    /// Whether the bug shows so seldom that a small change of the design may hide it from all near runs.
+    pub(crate) const fn is_weak(self) -> bool {
+        self.failing * RUNS_PER_FAILURE_MAX < self.runs
+    }
+
     /// Measures the guard with this text, in at most `runs_max` runs.
     pub(crate) fn of(context: ShrinkContext<'_>, text: &str) -> Option<Self> {
         let edited = edit(text, &Part::Near.sets(&[])).ok()?;
@@ -124,7 +139,8 @@ pub(crate) fn guard_of_failure(
     let FailingRun { plan, captured, target, .. } = *failing;
     let seed = captured.run.seed;
     let mut shrunk = shrink_with(context, (plan, seed), target, Nodes::Kept, Some(meter)).ok()?;
-    let budget = if shrunk.cut_short { shrunk.runs } else { context.runs_max };
+    // With a larger budget, `shrink` would go on to other seeds if this guard is weak.
+    let budget = shrunk.runs + u32::from(!shrunk.cut_short);
     let text =
         Origin::new(context, plan, seed).guard_text(context, &mut shrunk, (&plan.name, target));
     Some((text, budget))
@@ -155,6 +171,11 @@ impl<'a> Origin<'a> {
         self.earlier.as_ref().unwrap_or(self.plan)
     }
 
+    /// Returns whether a sweep of the guard repeats a search of `explore`.
+    pub(crate) fn has_search(&self) -> bool {
+        self.original().scenario.search.is_some()
+    }
+
     /// Turns a shrunk run into a guard, and returns its text. `address` names the run.
     pub(crate) fn guard_text(
         &self,
@@ -176,7 +197,7 @@ impl<'a> Origin<'a> {
         shrunk.draft.story.extend(self.search().map(|command| format!("{SEARCH_NOTE}{command}")));
         shrunk.draft.expect = Expect::Holds;
 
-        let original = guard::original_section(&self.original().text);
+        let original = guard::original_section(&self.original().text, None);
         let sections = format!("    {}\n{ORIGINAL_NOTE}{original}", settings.text());
         with_sections(&scenario_text(&shrunk.draft, property), &sections)
     }
@@ -200,14 +221,20 @@ impl<'a> Origin<'a> {
             .collect()
     }
 
-    /// Returns the command of the search that has saved the scenario, if it names one.
+    /// Returns the command of the search that has saved the scenario, unless a sweep repeats that search.
     fn search(&self) -> Option<&str> {
+        if self.has_search() {
+            return None;
+        }
         self.plan.text.lines().find_map(|line| line.strip_prefix("// ")?.strip_prefix(SEARCH_NOTE))
     }
 
     /// Says why a sweep of the guard may miss the bug if it returns, from at most `runs_max` runs.
     pub(crate) fn weakness(&self, context: ShrinkContext<'_>, property: &str) -> Option<String> {
         let original = self.original();
+        if self.has_search() {
+            return None;
+        }
         if let Some(search) = self.search() {
             return Some(format!(
                 "it pins one schedule; after a repair, also repeat the search: {search}"

@@ -26,6 +26,7 @@ use crate::{
         load::{LoadError, is_flag, load},
         plan::Plan,
         prelude::*,
+        search_bounds,
     },
 };
 use std::sync::Arc;
@@ -33,7 +34,7 @@ use std::sync::Arc;
 /// The sections that near runs take from the original.
 const MODEL: [&str; 6] = ["network", "disk", "clocks", "weather", "swarm", "budget"];
 /// The sections of the original that the minimal run's requests and faults replace.
-const REPLACED: [&str; 3] = ["workload", "faults", chaos::SECTION];
+const REPLACED: [&str; 4] = ["workload", "faults", chaos::SECTION, search_bounds::SECTION];
 
 /// Returns whether a sweep's override also changes the near runs.
 pub(crate) fn applies_to_near_runs(path: &str) -> bool {

@@ -5,7 +5,13 @@
 use super::{FLAG, GuardSettings, ORIGINAL, SECTION};
 use crate::{
     base::text::source::{PathError, SyntaxKind},
-    scenario::{chaos, file_system, load::is_flag, prelude::*},
+    scenario::{
+        chaos, file_system,
+        load::is_flag,
+        prelude::*,
+        search_bounds::{self, SearchBounds},
+        write::line,
+    },
 };
 
 /// The sections that the minimal run and the original have in common.
@@ -22,8 +28,16 @@ const SHARED: [&str; 9] = [
 ];
 
 /// The sections whose random choices the minimal run has replaced by a script.
-const SCRIPTED: [&str; 7] =
-    ["workload", "faults", "budget", "swarm", "weather", "clocks", chaos::SECTION];
+const SCRIPTED: [&str; 8] = [
+    "workload",
+    "faults",
+    "budget",
+    "swarm",
+    "weather",
+    "clocks",
+    chaos::SECTION,
+    search_bounds::SECTION,
+];
 
 /// Returns whether a scenario's text is a guard that has the section.
 pub(crate) fn has_original(text: &str) -> bool {
@@ -42,18 +56,24 @@ pub(super) fn section_of(path: &str) -> &str {
 }
 
 /// Returns the section for the valid scenario in which a bug was found, as lines of a scenario.
-pub(crate) fn original_section(text: &str) -> String {
+/// `search` has the bounds with which `explore` found it.
+pub(crate) fn original_section(text: &str, search: Option<&SearchBounds>) -> String {
     let tree = SyntaxTree::parse(text).expect("the scenario has been loaded");
     if let Some(earlier) = tree.root.field(text, ORIGINAL) {
         return format!("    {ORIGINAL}: {},\n", earlier.text(text));
     }
     let mut section = format!("    {ORIGINAL}: (\n");
-    for field in tree.root.fields().iter().filter(|field| !SHARED.contains(&field.name(text))) {
+    let is_own =
+        |name| !SHARED.contains(&name) && (name != search_bounds::SECTION || search.is_none());
+    for field in tree.root.fields().iter().filter(|field| is_own(field.name(text))) {
         let mut value = field.value.text(text).to_owned();
         if !has_string_of_several_lines(text, &field.value) {
             value = value.replace('\n', "\n    ");
         }
         section += &format!("        {}: {value},\n", field.name(text));
+    }
+    if let Some(search) = search {
+        section += &format!("        {}: {},\n", search_bounds::SECTION, line(search));
     }
     section + "    ),\n"
 }
@@ -212,7 +232,7 @@ mod tests {
 
     #[test]
     fn indenting_the_section_changes_no_string() {
-        let section = original_section("(title: 1, workload: W(\"a\nb\"), faults: [\n1])");
+        let section = original_section("(title: 1, workload: W(\"a\nb\"), faults: [\n1])", None);
         assert_eq!(
             section,
             "    original: (\n        workload: W(\"a\nb\"),\n        faults: [\n    1],\n    ),\n"

@@ -21,22 +21,11 @@ use crate::{
     },
     scenario::plan::Plan,
 };
-use serde::{Deserialize, Serialize};
+
+pub(crate) use crate::scenario::search_bounds::Omission;
 
 /// The crashes that stand for those of chaos, which has no limit of its own.
 pub(crate) const CHAOS_CRASHES: u16 = 2;
-
-/// A part of a scenario that a search can leave out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Omission {
-    Receivers,
-    Retries,
-    Sessions,
-    CrashModes,
-    DiskFaults,
-    ClockFaults,
-}
 
 impl Omission {
     pub(crate) const ALL: [Self; 6] = [
@@ -58,6 +47,10 @@ impl Omission {
             Self::DiskFaults => "disk-faults",
             Self::ClockFaults => "clock-faults",
         }
+    }
+
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|omission| omission.name() == name)
     }
 
     pub(crate) fn description(self) -> &'static str {

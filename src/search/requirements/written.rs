@@ -10,10 +10,14 @@
 //!   durability:guarded=0                         a guard needs this property, and no other
 //!   :unpinned=0                                  a guard has no run that is known to reach its bug
 //!   :discarded=0                                 assumptions discard a guard's pinned runs
+//!   :unexplored=0                                a guard's search has no result
+//!   durability:explored splitbrain explore …     it finds a violation, which this command shows
 //!   crash:random=0                               a guard needs one of its faults that have this mark
 //! ```
 
 use super::{CoverageFloor, Requirement, SeedThreshold, Unreached};
+
+const EXPLORED: &str = ":explored ";
 
 impl From<Requirement> for String {
     fn from(requirement: Requirement) -> Self {
@@ -30,6 +34,8 @@ impl From<Requirement> for String {
             Requirement::Guarded { property } => format!("{property}:guarded=0"),
             Requirement::Unreached(Unreached::NoPinnedRun) => ":unpinned=0".to_owned(),
             Requirement::Unreached(Unreached::Discarded) => ":discarded=0".to_owned(),
+            Requirement::Unreached(Unreached::Unexplored) => ":unexplored=0".to_owned(),
+            Requirement::Explored { property, command } => format!("{property}{EXPLORED}{command}"),
             Requirement::RandomFault { fault } => format!("{fault}:random=0"),
         }
     }
@@ -39,6 +45,11 @@ impl TryFrom<String> for Requirement {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
+        if let Some((property, command)) = text.split_once(EXPLORED)
+            && command.starts_with("splitbrain explore ")
+        {
+            return Ok(Self::Explored { property: property.into(), command: command.into() });
+        }
         let floor: CoverageFloor = text.parse()?;
         Ok(decode(&floor).unwrap_or(Self::Floor(floor)))
     }
@@ -81,6 +92,7 @@ fn decode(floor: &CoverageFloor) -> Option<Requirement> {
         "guarded" => Requirement::Guarded { property: subject },
         "unpinned" if subject.is_empty() => Requirement::Unreached(Unreached::NoPinnedRun),
         "discarded" if subject.is_empty() => Requirement::Unreached(Unreached::Discarded),
+        "unexplored" if subject.is_empty() => Requirement::Unreached(Unreached::Unexplored),
         "random" => Requirement::RandomFault { fault: subject },
         _ => return None,
     })
@@ -121,6 +133,14 @@ mod tests {
             ("a.b:guarded=0", Requirement::Guarded { property: name() }),
             (":unpinned=0", Requirement::Unreached(Unreached::NoPinnedRun)),
             (":discarded=0", Requirement::Unreached(Unreached::Discarded)),
+            (":unexplored=0", Requirement::Unreached(Unreached::Unexplored)),
+            (
+                "a.b:explored splitbrain explore g.ron",
+                Requirement::Explored {
+                    property: name(),
+                    command: "splitbrain explore g.ron".into(),
+                },
+            ),
             ("a.b:random=0", Requirement::RandomFault { fault: name() }),
         ] {
             assert_eq!(String::from(requirement.clone()), text);

@@ -8,7 +8,8 @@
 //!
 //! "After the second Yes" explains a failure better than a timestamp, and survives code changes.
 //! Candidates come from the recorded run, nearest events first. The first one that preserves the
-//! failure is kept; otherwise the time stays.
+//! failure is kept; otherwise the time stays. An anchor moves a fault to the worst moment, so all times stay
+//! if the same faults can also violate the property without the omitted steps.
 
 use super::{
     Shrinker,
@@ -23,6 +24,9 @@ impl Shrinker<'_> {
     /// Tries to trigger faults on a specific nearby event instead of on a time or a global event
     /// count, since those shift whenever an operation is removed.
     pub(super) fn anchor(&mut self) {
+        if self.checks.may_slide_to_exception() {
+            return;
+        }
         for index in 0..self.best.faults.len() {
             if self.must_stop() || !needs_anchor(&self.best.faults[index].when) {
                 continue;

@@ -3,11 +3,15 @@
 //! ```text
 //!   candidate ──without its faults──▶ must pass, if the original run does
 //!             ──unlisted timers drawn at random──▶ must still fail
+//!             ──with the omitted steps──▶ must have no violation, if the original run has none
 //! ```
 //!
 //! The first control shows that the remaining faults cause the failure; merely keeping one would
 //! not. The second is needed because `otherwise: Calm` gives every unlisted timer its minimum. That
 //! removes the jitter from elections and retries, and can cause a livelock that no seed has.
+//!
+//! The third keeps a search from sliding to a failure that an exception to the guarantees permits, which
+//! would outlast the repair. For the same reason, no candidate may come under a further exception.
 //!
 //! Any extra request gives the second control another chance of a race. It therefore cannot keep a
 //! request or fault without which the violation has the same events at the same times.
@@ -16,9 +20,10 @@
 //! nodes to which a fault had driven them. The control then applies from the first candidate that
 //! meets it, and a fault is kept until then. If no candidate does, the result has no fault.
 
-use super::{SEED, Shrinker, judge};
+use super::{SEED, Shrinker, event_limit, judge};
 use crate::{
     engine::{
+        api::guarantees::Exception,
         faults::script::{DelaySource, InjectionPoint},
         sim::setup::RunSetup,
     },
@@ -42,19 +47,25 @@ pub(super) struct Cause {
     survives_jitter: bool,
     /// The candidate scenario stops failing when its faults are removed.
     needs_faults: bool,
+    /// The candidate scenario has no violation once its omitted steps are restored.
+    needs_omission: bool,
 }
 
 impl Cause {
-    pub(super) const NONE: Self = Self { survives_jitter: false, needs_faults: false };
+    pub(super) const NONE: Self =
+        Self { survives_jitter: false, needs_faults: false, needs_omission: false };
 
     /// Returns whether `self` passes every check that `other` passes.
     pub(super) fn includes(self, other: Self) -> bool {
-        self.survives_jitter >= other.survives_jitter && self.needs_faults >= other.needs_faults
+        self.survives_jitter >= other.survives_jitter
+            && self.needs_faults >= other.needs_faults
+            && self.needs_omission >= other.needs_omission
     }
 }
 
 /// Facts about the original run that determine which control runs a shrunk scenario needs.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a run")]
 pub(super) struct CauseChecks {
     /// The original run may have used randomized timers or backoffs.
     has_jitter: bool,
@@ -62,6 +73,10 @@ pub(super) struct CauseChecks {
     pub(super) needs_faults: bool,
     /// A fault rule lost, delayed or duplicated a message. Such faults become script lines.
     has_message_faults: bool,
+    /// The original run omits steps, and has no violation with them.
+    needs_omission: bool,
+    /// The exceptions that void the property in the original scenario.
+    exceptions: Vec<Exception>,
 }
 
 impl CauseChecks {
@@ -80,12 +95,33 @@ impl CauseChecks {
             let runner = plan.runner_of(Arc::new(setup));
             !has_property(&judge(plan, runner, run.seed, catch, u64::MAX).0, target)
         };
+        let passes_with_all_steps = || {
+            let runner = plan.runner_of(with_all_steps(plan));
+            judge(plan, runner, run.seed, catch, event_limit(run.counters.events)).0.is_empty()
+        };
         Self {
+            needs_omission: plan.setup.ablated != 0 && passes_with_all_steps(),
+            exceptions: plan.exceptions_in_force(&target.property),
             has_jitter: plan.setup.script.draws_delays() && run.decisions.iter().any(is_jitter),
             needs_faults: !plan.setup.rules.is_empty() && passes_without_faults(),
             has_message_faults: run.decisions.iter().any(is_message_fault),
         }
     }
+
+    /// Returns whether omitted steps explain the failure, although an exception permits a similar one.
+    pub(super) fn may_slide_to_exception(&self) -> bool {
+        self.needs_omission && self.exceptions.iter().any(|it| !it.faults.is_empty())
+    }
+
+    /// Returns whether a candidate's settings, such as fewer nodes, permit the violation in a new way.
+    pub(super) fn has_new_exception(&self, plan: &Plan, target: &Fingerprint) -> bool {
+        let is_known = |new: &Exception| self.exceptions.iter().any(|known| known.why == new.why);
+        !plan.exceptions_in_force(&target.property).iter().all(is_known)
+    }
+}
+
+fn with_all_steps(plan: &Plan) -> Arc<RunSetup> {
+    Arc::new(RunSetup { ablated: 0, ..RunSetup::clone(&plan.setup) })
 }
 
 /// Random choices up to this value are taken to select an alternative; larger ones are taken to be
@@ -135,11 +171,12 @@ impl Shrinker<'_> {
     /// fails for the same reason as the original.
     pub(super) fn cause_of(&mut self, draft: &Draft, plan: &Plan) -> Cause {
         let survives_jitter = !self.checks.has_jitter || self.fails_with_drawn_timers(plan);
+        let needs_omission = !self.checks.needs_omission || self.passes_with_all_steps(plan);
         if self.required.survives_jitter && !survives_jitter {
-            return Cause::NONE;
+            return Cause { needs_omission, ..Cause::NONE };
         }
         let needs_faults = !self.checks.needs_faults || self.passes_without_faults(draft);
-        Cause { survives_jitter, needs_faults }
+        Cause { survives_jitter, needs_faults, needs_omission }
     }
 
     /// Removes the requests and faults that only the control with random timers needs. Returns
@@ -172,7 +209,8 @@ impl Shrinker<'_> {
     }
 
     fn adopt_if_same_violation(&mut self, candidate: Draft) -> bool {
-        if self.evaluate(&candidate).is_none() {
+        let cause = self.evaluate(&candidate);
+        if cause.is_none_or(|cause| cause.needs_omission < self.required.needs_omission) {
             return false;
         }
         self.runs += 2;
@@ -213,6 +251,10 @@ impl Shrinker<'_> {
         }
         let Some(plan) = self.plan(&fault_free) else { return false };
         !has_property(&self.control(&plan, &plan.setup, SEED), self.target)
+    }
+
+    fn passes_with_all_steps(&mut self, plan: &Plan) -> bool {
+        self.control(plan, &with_all_steps(plan), SEED).is_empty()
     }
 
     fn control(&mut self, plan: &Plan, setup: &Arc<RunSetup>, seed: Seed) -> Vec<Fingerprint> {

@@ -5,7 +5,7 @@
 //! ```
 
 use super::{
-    SummaryWriter, override_flag, program_flags, reproduce_command, shell_quote, shell_quote_path,
+    SummaryWriter, override_flag, program_flags, reproduce_command, shell_quote_path, sweep_command,
 };
 use crate::{
     scenario::{
@@ -44,6 +44,9 @@ impl SummaryWriter<'_> {
 
     /// Writes the suggested next command, unwrapped so that it can be copied.
     pub(super) fn next_command(&mut self, account: &Account) {
+        if let Some((_, command)) = self.header.explored_violation() {
+            return self.line("next", command);
+        }
         let command = match self.seed_to_reproduce(account) {
             Some(seed) => reproduce_command(self.header, seed),
             None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {
@@ -63,8 +66,7 @@ impl SummaryWriter<'_> {
         let undercovered =
             verdict.too_seldom().filter(|name| self.header.properties.iter().any(|p| p == name));
         let Some(property) = undercovered else {
-            return format!("splitbrain sweep {}", shell_quote(&self.header.scenario))
-                + &program_flags();
+            return sweep_command(self.header, self.result);
         };
         if let Some((_, line)) = account.unexercised_guard.as_ref().filter(|it| it.0 == property) {
             let advice = "run more seeds with `-n`. If the repair has removed what exercised the \

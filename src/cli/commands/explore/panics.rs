@@ -64,5 +64,10 @@ pub(super) fn report_panic(
     let exported = catch_panic(|| export_panic(environment.registry, plan, &model, &path, &catch));
     let earlier_panic = |_| Err(ExportError::NotTheSame("an earlier step panics".to_owned()));
     let exported = exported.unwrap_or_else(earlier_panic).map_err(|why| why.to_string());
-    Code::NotAsExpected.or_secondary(write_counterexample(environment, output, plan, exported))
+    Code::NotAsExpected.or_secondary(write_counterexample(
+        environment,
+        output,
+        (plan, None),
+        exported,
+    ))
 }

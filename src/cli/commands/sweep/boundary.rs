@@ -8,8 +8,8 @@
 //! one that the scenario expects, because the question is where the properties hold.
 
 use super::{
-    Arguments, Progress, ScenarioVariant, guards, options::SweepOptions, page::seed_arguments,
-    table::SweepTable, verdict_code,
+    Arguments, Progress, ScenarioVariant, guards, options::SweepOptions, table::SweepTable,
+    verdict_code,
 };
 use crate::{
     base::table::Table,
@@ -287,7 +287,7 @@ impl Search<'_> {
     fn command(&self, Cell { head, .. }: &Cell) -> String {
         let holds = [("expect".to_owned(), "Holds".to_owned())];
         let sets = set_flags(&[&head.sets[..], &head.variation, &holds].concat());
-        format!("splitbrain sweep {} {}{sets}", shell_path(&self.file), seed_arguments(&head.seeds))
+        format!("splitbrain sweep {} {}{sets}", shell_path(&self.file), head.seeds.arguments())
             + &program_flags()
     }
 

@@ -29,7 +29,6 @@ use crate::{
     search::{
         confidence::{percent, upper_bound, wilson},
         fingerprint::Fingerprint,
-        seeds::Seeds,
         summary::{failure_groups, override_flag, program_flags, reproduce_command, shell_quote},
         sweep::{SweepHeader, SweepResult, SweepStopReason},
         sweep_account::Bound,
@@ -173,18 +172,6 @@ fn rerun_story(
                  `splitbrain run --verify-determinism` checks whether it is deterministic"
             )
         })
-}
-
-/// Formats a seed selection as arguments of `sweep`.
-pub(super) fn seed_arguments(seeds: &Seeds) -> String {
-    match seeds {
-        Seeds::Range { first: 1, count } => format!("-n {count}"),
-        Seeds::Range { first, count } => format!("-n {count} --start {first}"),
-        Seeds::List(seeds) => {
-            let seeds: Vec<String> = seeds.iter().map(u64::to_string).collect();
-            format!("--seeds {}", seeds.join(","))
-        }
-    }
 }
 
 impl SweepSession<'_> {

@@ -96,6 +96,7 @@ struct Header {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 struct SavedModel {
     is_reduced: bool,
+    #[serde(with = "omission_names")]
     omitted: Vec<Omission>,
     retries_max: Option<u16>,
     has_scenario_crashes: bool,
@@ -288,4 +289,23 @@ fn read_bytes<const COUNT: usize>(from: &mut dyn Read) -> Result<[u8; COUNT], Re
     let mut bytes = [0; COUNT];
     from.read_exact(&mut bytes).or(Err(ResumeError::Damaged))?;
     Ok(bytes)
+}
+
+/// A checkpoint names the omissions as `--leave-out` does.
+mod omission_names {
+    use super::Omission;
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    pub(super) fn serialize<S: Serializer>(all: &[Omission], to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(all.iter().map(|omission| omission.name()))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Vec<Omission>, D::Error> {
+        let named = |name: String| {
+            Omission::named(&name).ok_or_else(|| Error::custom(format!("unknown part `{name}`")))
+        };
+        Vec::<String>::deserialize(from)?.into_iter().map(named).collect()
+    }
 }
