@@ -9,6 +9,7 @@
 //! only that a property may fail, and many scenarios under an exception hold.
 
 pub(crate) mod fault;
+mod omissions;
 
 use super::{plan::Plan, presets, run::RuleReport};
 use crate::{
@@ -17,7 +18,6 @@ use crate::{
         settings::{Defaults, values::scenario_syntax},
         text::plural::join_with_and,
     },
-    checkers::Witness,
     engine::{
         api::guarantees::{CLIENT_RETRIES, Exception},
         observe::trace::finding::PermittingSetting,
@@ -25,10 +25,6 @@ use crate::{
     scenario::prelude::*,
 };
 use fault::ExceptionFault;
-use std::sync::Arc;
-
-/// A rerun may have this many times the events of its run, which the violation may have ended early.
-const EVENTS_GROWTH_MAX: u64 = 10;
 
 impl Plan {
     /// Returns the sentences of a story about the protocol's settings: the exceptions that void the
@@ -75,29 +71,6 @@ impl Plan {
         // A stale read is not linearizable either.
         let is_stale_read = matches!(property.split('.').next(), Some("staleness" | "sessions"));
         if sentences.is_empty() && is_stale_read { voiding("linearizable") } else { sentences }
-    }
-
-    /// Returns whether the omitted steps explain a violation, so that no exception does. A rerun with all
-    /// steps decides. If it has another violation of the property, an omitted safeguard still explains this one.
-    pub(super) fn is_explained_by_steps(
-        &self,
-        (setup, seed): (&RunSetup, Seed),
-        (property, witness): (&str, &Witness),
-        events: u64,
-    ) -> bool {
-        if setup.ablated == 0 {
-            return false;
-        }
-        let mut runner = self.runner_of(Arc::new(RunSetup { ablated: 0, ..setup.clone() }));
-        runner.set_event_limit(EVENTS_GROWTH_MAX * events);
-        let (_, results) = runner.judge(seed);
-        let result = results.iter().find(|result| result.property == property);
-        let Some(Verdict::Violated(remaining)) = result.map(|result| &result.verdict) else {
-            return true;
-        };
-        let mut steps = (0..).zip(self.catalog.steps);
-        remaining.sentence != witness.sentence
-            && steps.any(|(label, step)| setup.is_ablated(label) && step.guards == property)
     }
 
     /// Lists the settings that a condition names, with the values that are in effect.
