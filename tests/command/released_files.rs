@@ -325,6 +325,17 @@ mod engine {
         }
     }
 
+    /// This driver has no C library, so that no compiler changes the order of its threads.
+    #[test]
+    fn the_released_recording_of_a_driver_with_threads_and_sockets_keeps_its_order() {
+        let folder = Folder::new("engine_with_sockets").with_released("73b930af/engine");
+        let mut compiler = Command::new("cc");
+        compiler.current_dir(folder.path()).args(["-static", "-nostdlib", "-fno-stack-protector"]);
+        assert!(compiler.args(["-o", "relay", "relay.c"]).status().unwrap().success());
+
+        assert_replays(&folder, "relay.run", "./relay");
+    }
+
     #[test]
     #[ignore = "slow"]
     fn the_released_guard_of_a_driver_with_threads_keeps_its_results() {
