@@ -20,7 +20,7 @@ impl ModelVersion {
     /// The version of the files that releases up to 3e164f3c saved, which state none. Version 2
     /// gives the same runs.
     pub(crate) const UNSTATED: Self = Self(1);
-    pub(crate) const CURRENT: Self = Self(7);
+    pub(crate) const CURRENT: Self = Self(8);
 
     /// Returns whether the runs of this version have the correction.
     #[inline]
@@ -264,6 +264,7 @@ corrections! {
         PossibleImagesOnly,
     }
 
+    // Release 73b930af writes this version, so it gains no correction.
     version 7 {
         // Traced programs
 
@@ -282,5 +283,15 @@ corrections! {
 
         /// What a recovery from a power failure has found must survive, like an acknowledged write.
         RecoveredWritesStay,
+    }
+
+    version 8 {
+        // Traced programs
+
+        /// The kernel follows what was measured on Linux: the seed sizes the buffers of TCP and picks
+        /// among listeners, a closed connection holds its port, a waiting call keeps its open file,
+        /// calls copy between descriptors, and direct I/O must be aligned. A preparation's temporary
+        /// files stay.
+        MeasuredKernel,
     }
 }
