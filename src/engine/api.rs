@@ -17,6 +17,7 @@ pub mod guarantees;
 pub(crate) mod host_tracer;
 pub mod invariants;
 pub(crate) mod prepared_folder;
+pub(crate) mod private_files;
 pub(crate) mod program;
 pub mod protocol;
 pub mod random;

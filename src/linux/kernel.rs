@@ -100,13 +100,13 @@ pub(crate) struct Kernel {
 impl Kernel {
     /// `boot` counts from 1.
     pub(crate) fn new(model: KernelModel, boot: u32, history: History) -> Self {
-        let (clock, mode) = match model {
-            KernelModel::Seeded(draw) => (Clock::new(history), Mode::of(draw)),
-            KernelModel::Version6 => (Clock::counting_readings(history), Mode::of(0)),
+        let clock = match model {
+            KernelModel::Version6 => Clock::counting_readings(history),
+            _ => Clock::new(history),
         };
         Self {
             clock,
-            scheduler: Scheduler::new(mode),
+            scheduler: Scheduler::new(Mode::of(model.draw())),
             processes: Processes::new(boot),
             futexes: Futexes::default(),
             timers: Timers::default(),

@@ -15,7 +15,7 @@
 //! | `calls` | what each call means |
 //! | `tracees`, `memory`, `linux` | a stopped thread, and the calls that the tracer runs in it |
 //! | `descriptors`, `control`, `channels`, `output` | descriptors, and those that stand for the kernel's objects |
-//! | `files`, `folder`, `paths`, `inodes` | the real files, and how the program sees them |
+//! | `files`, `folder`, `paths`, `inodes` | the real files, and the private layer through which the program sees them |
 //! | `preparation`, `untouched` | the folder from which all runs start, and what a run has left of it |
 //! | `sync_errors` | the failed syncs that open descriptors have yet to report |
 //! | `alarm`, `spin` | threads that make no call |
@@ -77,7 +77,7 @@ use nix::{errno::Errno, libc::c_int};
 use run::RunTracer;
 use std::{
     io,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
 use tracees::Stop;
@@ -103,6 +103,8 @@ pub(crate) struct Tracing {
     command: Vec<String>,
     /// The value of `--program-timeout`.
     timeout: Option<time::Duration>,
+    /// The folders of `--share`, without links.
+    shared: Vec<PathBuf>,
     host_failure: Arc<OnceLock<HostFailure>>,
     scratch: OnceLock<io::Result<TemporaryFolder>>,
     /// What each boot executes, once the first has looked behind a shim.
@@ -114,11 +116,13 @@ impl Tracing {
     pub(crate) fn new(
         command: Vec<String>,
         timeout: Option<time::Duration>,
+        shared: Vec<PathBuf>,
         host_failure: Arc<OnceLock<HostFailure>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             command,
             timeout,
+            shared,
             host_failure,
             scratch: OnceLock::new(),
             invocation: OnceLock::new(),

@@ -9,6 +9,8 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+mod machine_files;
+
 use crate::{
     programs::Folder,
     traced::{call, command, compile},
@@ -45,6 +47,22 @@ fn run(folder: &Folder, code: i32, seed: u64, arguments: &[&str]) -> String {
     call(folder, code, &[&["run", &address, "--program", "sh driver.sh"], arguments].concat())
 }
 
+/// Compares two outputs of drawn sequences. Describes the first difference in each sequence.
+fn differing_sequences(observed: &str, expected: &str) -> Vec<String> {
+    let mut observed = observed.split("-- ").skip(1);
+    let mut differences = Vec::new();
+    for sequence in expected.split("-- ").skip(1) {
+        let own = observed.next().unwrap_or_default().lines().chain(["the end"]);
+        let mut pairs = own.zip(sequence.lines().chain(["the end"]));
+        if let Some((own, of_linux)) = pairs.find(|(own, of_linux)| own != of_linux) {
+            let seed = sequence.lines().next().unwrap();
+            differences.push(format!("seed {seed}: `{own}`, but on Linux `{of_linux}`"));
+        }
+    }
+    assert!(expected.starts_with("-- "), "the program has run on Linux");
+    differences
+}
+
 /// Runs a program under Linux and in some seeds, and compares what it prints.
 fn assert_conforms(name: &str, seeds: u64) {
     let observe =
@@ -56,7 +74,7 @@ fn assert_conforms(name: &str, seeds: u64) {
     assert!(native.status.success(), "{native:?}");
 
     for seed in 1..=seeds {
-        let screen = run(&folder, 0, seed, &["--set", "faults=[]"]);
+        let screen = run(&folder, 0, seed, &["--set", "faults=[]", "--share", "."]);
         assert!(!screen.contains("refused") && !screen.contains("two runs of"), "{screen}");
         assert_eq!(
             folder.read("observed"),
@@ -72,7 +90,7 @@ fn shared_memory_is_another_file_system_than_the_nodes_folder() {
     let observe = r#"cd /dev/shm; : >new; exec >"$home/observed"
         stat -c %d /dev/shm new - "$SPLITBRAIN_DATA" <new; stat -f -c %t new "$SPLITBRAIN_DATA""#;
     let folder = with_command("devices", &format!("({observe})"));
-    run(&folder, 0, 1, &["--set", "faults=[]"]);
+    run(&folder, 0, 1, &["--set", "faults=[]", "--share", "."]);
     assert_eq!(folder.read("observed"), "2\n2\n2\n1\n1021994\nef53\n");
 }
 
@@ -120,7 +138,7 @@ fn a_seed_repeats_with_any_number_of_threads_and_whenever_the_alarm_rings() {
 #[test]
 fn a_program_that_does_not_repeat_is_reported_with_its_first_different_call() {
     let once = r#"[ -f "$home/seen" ] || : >"$home/seen""#;
-    let screen = run(&with_command("calls_differ", once), 0, 1, &[]);
+    let screen = run(&with_command("calls_differ", once), 0, 1, &["--share", "."]);
     assert!(
         screen.contains("warning: the program differs between two runs of s@1: its system call"),
         "{screen}"
@@ -130,7 +148,7 @@ fn a_program_that_does_not_repeat_is_reported_with_its_first_different_call() {
     let count = r#"read -r n <count; echo $((n + 1)) >count; echo "$n" >"$SPLITBRAIN_DATA/stamp""#;
     let folder = with_command("bytes_differ", count);
     folder.write("count", "1\n");
-    let screen = run(&folder, 0, 1, &["--set", "faults=[]"]);
+    let screen = run(&folder, 0, 1, &["--set", "faults=[]", "--share", "."]);
     assert!(screen.contains("note: two runs of s@1 make the same calls"), "{screen}");
     assert!(screen.contains("the bytes of a write of stamp[0..2]"), "{screen}");
 }
@@ -152,7 +170,7 @@ fn no_listener_and_no_process_outside_the_simulation_is_reached() {
     let unix = UnixListener::bind(folder.0.join("listener")).unwrap();
     compile(&folder, "kernel/escape.c");
 
-    let screen = run(&folder, 0, 1, &[]);
+    let screen = run(&folder, 0, 1, &["--share", "."]);
     assert!(screen.contains(&format!("has refused a connection to 127.0.0.1:{port}")), "{screen}");
     let observed = folder.read("observed");
     assert!(observed.lines().count() == 9 && !observed.contains(") = "), "{observed}");

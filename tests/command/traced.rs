@@ -158,7 +158,7 @@ fn the_story_and_the_export_show_the_run_that_failed_although_no_other_does() {
     // Only the first process of the command writes a wrong value.
     let on_set = format!(r#"[ "$(wc -l <"$home/boots")" -gt 1 ] || value=wrong; {SAVE}"#);
     let folder = with_driver("unrepeatable", "", &on_set);
-    let screen = run(&folder, 1, &["--export", "files"]);
+    let screen = run(&folder, 1, &["--export", "files", "--share", "."]);
     assert!(screen.contains("key 0 is damaged"), "{screen}");
     assert!(screen.contains("has not failed in the same way when it was run again"), "{screen}");
     assert_eq!(folder.read("reports/s/1/files/db/key0"), "wrong\n");
@@ -169,7 +169,7 @@ fn a_sweep_saves_a_failure_that_does_not_repeat() {
     let on_set = format!(r#"[ "$(wc -l <"$home/boots")" -gt 1 ] || value=wrong; {SAVE}"#);
     let folder = with_driver("unrepeatable_sweep", "", &on_set);
     let sweep = ["sweep", "s.ron", "-n", "1", "--artifacts", "kept", "--program", "sh driver.sh"];
-    let screen = call(&folder, 1, &sweep);
+    let screen = call(&folder, 1, &[&sweep[..], &["--share", "."]].concat());
     let kept = screen.split(' ').find(|word| word.starts_with("kept/")).unwrap();
     assert!(folder.read(&format!("{kept}/run.txt")).contains("key 0 is damaged"));
     assert_eq!(folder.read(&format!("{kept}/files/db/key0")), "wrong\n");
@@ -310,7 +310,11 @@ fn a_failed_sync_is_reported_once_to_each_open_file_description() {
         folder.write("notes", "");
         let program = format!("./failed_sync {way}");
         let faults = format!("faults=[{fault}]");
-        call(&folder, 0, &["run", "s.ron", "--set", &faults, "--program", &program]);
+        call(
+            &folder,
+            0,
+            &["run", "s.ron", "--set", &faults, "--program", &program, "--share", "."],
+        );
         let notes = folder.read("notes");
         assert!(notes.starts_with(&format!("{own} {shared}")), "{way}: {notes}");
     }
@@ -368,7 +372,8 @@ fn send_signal(child: &Child, signal: &str) {
 fn a_pause_of_splitbrain_is_no_hang_of_the_program() {
     let on_set = format!(r#": >"$home/busy"; until [ -f "$home/resumed" ]; do :; done; {SAVE}"#);
     let folder = with_driver("pause", "", &on_set);
-    let mut command = command(&folder, &[&RUN[..], &["--program-timeout", "2s"]].concat());
+    let mut command =
+        command(&folder, &[&RUN[..], &["--program-timeout", "2s", "--share", "."]].concat());
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     wait_until(|| folder.0.join("busy").exists());
     send_signal(&child, "STOP");

@@ -32,6 +32,21 @@ static inline long show(const char *text, long value) {
 
 #define RUN(function) (dprintf(STDOUT_FILENO, "-- %s\n", #function), function())
 
+static unsigned long draw_state;
+
+// Starts the output and the draws of one sequence of calls.
+static inline void begin_sequence(long seed) {
+    dprintf(STDOUT_FILENO, "-- %ld\n", seed);
+    draw_state = seed * 0x9e3779b97f4a7c15ul;
+}
+
+static inline int below(int bound) {
+    draw_state = draw_state * 6364136223846793005ul + 1442695040888963407ul;
+    return (draw_state >> 33) % bound;
+}
+
+#define DRAW(list) list[below(sizeof list / sizeof *list)]
+
 static inline long now_ms(clockid_t clock) {
     struct timespec time;
     clock_gettime(clock, &time);

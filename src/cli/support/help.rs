@@ -16,10 +16,11 @@ const GROUPS: [(&str, &[&str]); 5] = [
 ];
 
 /// The flags that every command parses, each with the commands on which it does not act.
-const GLOBAL_FLAGS: [(&str, &[&str]); 5] = [
+const GLOBAL_FLAGS: [(&str, &[&str]); 6] = [
     ("format", &["completions", "explain", "lsp", "new"]),
     ("program", WITHOUT_PROGRAM),
     ("program_timeout", WITHOUT_PROGRAM),
+    ("share", WITHOUT_TRACING),
     (
         "handler_timeout",
         &["completions", "exercise", "explain", "judge", "list", "lsp", "merge", "new", "play"],
@@ -30,6 +31,19 @@ const GLOBAL_FLAGS: [(&str, &[&str]); 5] = [
     ),
 ];
 const WITHOUT_PROGRAM: &[&str] = &["completions", "explain", "judge", "list", "lsp", "new"];
+const WITHOUT_TRACING: &[&str] = &[
+    "check",
+    "completions",
+    "exercise",
+    "explain",
+    "explore",
+    "judge",
+    "list",
+    "lsp",
+    "merge",
+    "new",
+    "race",
+];
 
 /// The only subcommand of `exercise` that runs a program.
 const GRADE: &str = "grade";

@@ -51,6 +51,30 @@ pub(crate) struct ProgramArguments {
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout,
           help_heading = "Your own code")]
     program_timeout: Option<Duration>,
+
+    /// A folder in which a traced program may change the machine's files, such as one for its logs.
+    /// Elsewhere, each run changes private copies. It can be repeated.
+    #[arg(long, global = true, value_name = "FOLDER", value_parser = SharedFolder::parse,
+          requires = "program", help_heading = "Your own code")]
+    share: Vec<SharedFolder>,
+}
+
+/// A value of `--share`.
+#[derive(Clone, Debug)]
+struct SharedFolder {
+    text: String,
+    /// Absolute, and without links.
+    path: PathBuf,
+}
+
+impl SharedFolder {
+    fn parse(text: &str) -> Result<Self, String> {
+        match Path::new(text).canonicalize() {
+            Ok(path) if path.is_dir() => Ok(Self { text: text.to_owned(), path }),
+            Ok(_) => Err("it is a file; name the folder that has it".to_owned()),
+            Err(error) => Err(format!("{error}; create the folder first")),
+        }
+    }
 }
 
 impl ProgramArguments {
@@ -58,13 +82,16 @@ impl ProgramArguments {
     pub(crate) fn flags(&self) -> String {
         let Some(command) = &self.program else { return String::new() };
         let timeout = self.program_timeout.map(|timeout| format!(" --program-timeout {timeout}"));
-        format!(" --program {}{}", shell_quote(&command.text), timeout.unwrap_or_default())
+        let shares = self.share.iter().map(|it| format!(" --share {}", shell_quote(&it.text)));
+        let options: String = timeout.into_iter().chain(shares).collect();
+        format!(" --program {}{options}", shell_quote(&command.text))
     }
 
     /// Returns a launcher if `--program` is given. Nothing is started yet.
     pub(crate) fn launcher(self) -> Option<ProgramLauncher> {
         let timeout = if is_debugging() { Some(TIMEOUT_DEBUGGING) } else { self.program_timeout };
-        Some(ProgramLauncher::new(self.program?, timeout, None))
+        let shared = self.share.into_iter().map(|folder| folder.path).collect();
+        Some(ProgramLauncher::new(self.program?, timeout, shared, None))
     }
 }
 
@@ -144,6 +171,8 @@ pub(crate) struct ProgramLauncher {
     command: CommandLine,
     /// The wall-clock limit on a reply, if the user has set one.
     timeout: Option<Duration>,
+    /// The folders of `--share`.
+    shared: Vec<PathBuf>,
     /// The children's working directory. With one, a failure of the program does not stop the command.
     folder: Option<PathBuf>,
     abort_message: OnceLock<String>,
@@ -158,17 +187,24 @@ pub(crate) struct ProgramLauncher {
 }
 
 impl ProgramLauncher {
-    fn new(command: CommandLine, timeout: Option<Duration>, folder: Option<PathBuf>) -> Self {
+    fn new(
+        command: CommandLine,
+        timeout: Option<Duration>,
+        shared: Vec<PathBuf>,
+        folder: Option<PathBuf>,
+    ) -> Self {
         let host_failure = Arc::default();
         Self {
             #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
             tracing: tracer::Tracing::new(
                 command.words.clone(),
                 timeout,
+                shared.clone(),
                 Arc::clone(&host_failure),
             ),
             command,
             timeout,
+            shared,
             folder,
             idle: IdleChildren::default(),
             closing: SharedClosing::default(),
@@ -182,7 +218,7 @@ impl ProgramLauncher {
 
     /// Returns a launcher of the same command in `folder`, whose failures affect only its own runs.
     pub(crate) fn isolated_in(&self, folder: &Path) -> Self {
-        Self::new(self.command.clone(), self.timeout, Some(folder.to_owned()))
+        Self::new(self.command.clone(), self.timeout, self.shared.clone(), Some(folder.to_owned()))
     }
 
     /// Returns whether a word of the command is the relative path of a file in `folder`.

@@ -7,7 +7,7 @@
 //!
 //! The runs share the bytes of the files until they change them.
 
-use super::remarks::Remarks;
+use super::{private_files::PrivateFiles, remarks::Remarks, tracer::KernelModel};
 use crate::{base::table::Table, engine::storage::disk::FileTree};
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ pub(crate) struct Preparation {
     pub(crate) variables: Vec<(String, String)>,
     /// Whether it inherits splitbrain's environment, and not only `PATH`.
     pub(crate) inherits_environment: bool,
+    pub(crate) model: KernelModel,
 }
 
 #[derive(Debug)]
@@ -31,6 +32,7 @@ pub(crate) struct PreparedFolder {
     pub(crate) files: FileTree,
     /// By name in the folder, whose own name is empty.
     pub(crate) attributes: Table<String, Attributes>,
+    pub(crate) private_files: PrivateFiles,
     /// The time of day at which the program has exited, since 1970.
     pub(crate) ended_at: Duration,
     pub(crate) remarks: Remarks,

@@ -65,7 +65,8 @@ impl Remarks {
                 all => names.push(format!("and {} more", all - NAMED_FILES_MAX)),
             }
             warnings.push(format!(
-                "the program has written outside its folder, where no crash is simulated: {}",
+                "the program has written outside its folder, where no crash is simulated: {}; the \
+                 machine gets such files only in a folder of `--share`",
                 names.join(", ")
             ));
         }

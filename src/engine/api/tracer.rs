@@ -11,6 +11,7 @@ use super::{
     disk_handle::DiskHandle,
     host_tracer::{HostReport, HostStep},
     prepared_folder::PreparedFolder,
+    private_files::PrivateFiles,
     remarks::Remarks,
 };
 use crate::{
@@ -83,8 +84,25 @@ pub(crate) type CallResult = Result<Option<usize>, CallError>;
 pub(crate) enum KernelModel {
     /// With the draw that decides its switches and stalls.
     Seeded(u64),
+    /// The same, without `Correction::MeasuredKernel`.
+    Version7(u64),
     /// One order, no stalls, and a time of day that counts its readings.
     Version6,
+}
+
+impl KernelModel {
+    /// Returns whether it has `Correction::MeasuredKernel`.
+    #[cfg(any(test, all(target_os = "linux", target_arch = "x86_64")))]
+    pub(crate) fn is_measured(self) -> bool {
+        matches!(self, Self::Seeded(_))
+    }
+
+    pub(crate) fn draw(self) -> u64 {
+        match self {
+            Self::Seeded(draw) | Self::Version7(draw) => draw,
+            Self::Version6 => 0,
+        }
+    }
 }
 
 /// What a tracer does next with its program.
@@ -182,6 +200,8 @@ pub(crate) struct Observations {
     pub(crate) opened_files: Vec<String>,
     /// The end of what it has written to its standard error.
     pub(crate) errors: String,
+    /// Those with which a boot has started, unless it is the first.
+    pub(crate) private_files: Option<Arc<PrivateFiles>>,
     pub(crate) host: HostReport,
 }
 

@@ -3,7 +3,24 @@
 //! None of it enters the trace hash.
 
 use super::{tally::Tally, work::WorkNote};
-use crate::{base::time::Duration, engine::api::declarations::Attachment};
+use crate::{
+    base::{
+        ids::{EventId, NodeId},
+        time::Duration,
+    },
+    engine::api::{declarations::Attachment, private_files::PrivateFiles},
+};
+use std::sync::Arc;
+
+/// A further boot of a traced program.
+#[derive(Clone, Debug)]
+pub(crate) struct Restart {
+    pub(crate) node: NodeId,
+    /// The latest event before it.
+    pub(crate) after: EventId,
+    /// What it has found outside its folder.
+    pub(crate) files: Arc<PrivateFiles>,
+}
 
 /// The notes that the engine and the protocol make during a run.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +32,7 @@ pub struct RunRecord {
     pub(crate) tally: Tally,
     /// What a traced program has done, so that any rerun can replay it.
     pub(crate) tape: Attachment,
+    pub(crate) restarts: Vec<Restart>,
 }
 
 impl RunRecord {
@@ -23,6 +41,7 @@ impl RunRecord {
         self.work.clear();
         self.expiries.clear();
         self.tally.clear();
+        self.restarts.clear();
         self.tape = Attachment::default();
     }
 }

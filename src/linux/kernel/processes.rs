@@ -8,6 +8,7 @@
 
 use super::{Error, Id};
 use crate::base::table::Table;
+use std::ops::RangeInclusive;
 
 /// The user and the group of the first process. Some servers refuse to run as root.
 pub(crate) const USER: u32 = 1000;
@@ -46,13 +47,19 @@ pub(crate) enum Selection {
 
 pub(crate) struct Processes {
     table: Table<Id, Process>,
+    first_id: i32,
     last_id: i32,
 }
 
 impl Processes {
     pub(super) fn new(boot: u32) -> Self {
         let last_id = IDS_PER_BOOT * (1 + boot % BOOTS_PER_CYCLE) as i32;
-        Self { table: Table::new(), last_id }
+        Self { table: Table::new(), first_id: last_id + 1, last_id }
+    }
+
+    /// Returns the ids that this boot has given out.
+    pub(crate) fn ids(&self) -> RangeInclusive<i32> {
+        self.first_id..=self.last_id
     }
 
     pub(super) fn next_id(&mut self) -> Id {

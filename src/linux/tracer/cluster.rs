@@ -8,7 +8,7 @@
 //! The hosts share nothing but segments, which the simulator carries.
 
 use super::{
-    Disk, Halt, Tracing, launch::Invocation, machine::slices::Slices, paths::SHARED_MEMORY,
+    Disk, Halt, Tracing, launch::Invocation, machine::slices::Slices, paths::is_in_memory,
     run::RunTracer, traps::Traps,
 };
 use crate::{
@@ -138,7 +138,7 @@ impl Tracer for ClusterTracer {
                 remarks.written_outside.clear();
             }
             // A preparation may have left such names.
-            remarks.written_outside.retain(|path| !Path::new(path).starts_with(SHARED_MEMORY));
+            remarks.written_outside.retain(|path| !is_in_memory(Path::new(path)));
             all.add(&remarks);
         }
         all
@@ -200,7 +200,7 @@ impl Host {
         let kernel = |boot, _| Kernel::of_host(draw, boot, clock, sockets);
         self.tracer.start_with(&self.invocation, files, KernelModel::Seeded(draw), kernel)?;
 
-        self.tracer.files().trusts_shared_memory = true;
+        self.tracer.files().outside.trusts_memory = true;
         let machine = self.tracer.machine();
         machine.slices = Some(Slices::new(!self.is_driver));
         machine.output.begin_log();
@@ -267,7 +267,8 @@ impl Host {
             expires_at: tcp.next_deadline().map(to_simulated),
             ..HostReport::default()
         };
-        let mut observations = Observations::default();
+        let private_files = self.tracer.private_files.take();
+        let mut observations = Observations { private_files, ..Observations::default() };
         if has_failed {
             observations.refusals = self.tracer.refusals_of_boot();
             observations.refusals.retain(|refusal| !self.survived.contains(refusal));

@@ -5,14 +5,15 @@
 //!                            └─▶ the files that the tracer supplies
 //! ```
 //!
-//! No crash reaches a file outside the node's folder. Writing one is reported, and a run whose recovery
-//! reads one proves nothing.
+//! No crash reaches a file outside the node's folder, so `outside` watches what the program keeps there.
+
+mod outside;
+mod private_files;
 
 use super::{
-    Halt,
     folder::Folder,
     inodes::{FileKey, Inodes},
-    paths::{Paths, SHARED_MEMORY},
+    paths::Paths,
     sync_errors::SyncErrors,
 };
 use crate::{
@@ -20,6 +21,7 @@ use crate::{
     engine::{
         api::{
             prepared_folder::{Attributes, PreparedFolder},
+            private_files::PrivateFiles,
             remarks::Remarks,
             tracer::KernelModel,
         },
@@ -27,11 +29,12 @@ use crate::{
     },
     linux::support::temporary_folder::Subfolder,
 };
+use outside::Outside;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use std::{
-    fs::{self, Permissions},
+    fs::{self, Metadata, Permissions},
     io,
-    os::unix::fs::PermissionsExt as _,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -47,22 +50,17 @@ pub(super) struct Files {
     attributes: Table<String, Attributes>,
     /// The real paths and the modes of the folder's sockets and named pipes.
     special_files: Vec<(PathBuf, u32)>,
-    /// The files outside the folder that were written, as the program sees them.
-    pub(super) written_outside: Set<PathBuf>,
-    /// Whether `/dev/shm` is only memory, which a kill keeps and a power failure clears, and no loophole.
-    pub(super) trusts_shared_memory: bool,
-    /// Those that this boot has written after its first answer, and those that an earlier one has.
-    filled: Set<FileKey>,
-    inherited: Set<FileKey>,
+    pub(super) outside: Outside,
 }
 
 impl Files {
     pub(super) fn create(
         scratch: Subfolder,
         volatile: Vec<String>,
+        shared: &[PathBuf],
         model: KernelModel,
     ) -> io::Result<Self> {
-        let paths = Paths::create(&scratch.data(), model)?;
+        let paths = Paths::create(&scratch.data(), shared, model)?;
         let folder = Folder::new(paths.private(&paths.data()), volatile, model);
         Ok(Self {
             scratch,
@@ -72,22 +70,58 @@ impl Files {
             sync_errors: SyncErrors::default(),
             attributes: Table::new(),
             special_files: Vec::new(),
-            written_outside: Set::new(),
-            trusts_shared_memory: false,
-            filled: Set::new(),
-            inherited: Set::new(),
+            outside: Outside::default(),
         })
     }
 
-    pub(super) fn start_from(&mut self, prepared: &PreparedFolder) {
+    pub(super) fn start_from(&mut self, prepared: &PreparedFolder) -> io::Result<()> {
         self.attributes.clone_from(&prepared.attributes);
         self.folder.start_from(&prepared.files);
+        self.restore_private_files(&prepared.private_files)
     }
 
     /// Returns what a preparation has left. Its attributes must have been saved.
-    pub(super) fn into_prepared(self, ended_at: Duration, remarks: Remarks) -> PreparedFolder {
+    pub(super) fn into_prepared(
+        self,
+        ended_at: Duration,
+        remarks: Remarks,
+        private_files: PrivateFiles,
+    ) -> PreparedFolder {
         let files = self.folder.into_tree();
-        PreparedFolder { files, attributes: self.attributes, ended_at, remarks }
+        PreparedFolder { files, attributes: self.attributes, private_files, ended_at, remarks }
+    }
+
+    /// Returns whether an open file, whose link in `/proc` shows this path, has a name on the machine.
+    pub(super) fn is_on_machine(&self, target: &Path, file: &Metadata) -> bool {
+        let scratch = self.paths.root().parent().expect("the scratch folder has the root");
+        target.is_absolute() && 0 < file.nlink() && !target.starts_with(scratch)
+    }
+
+    /// Returns whether a link in `/proc` leads to an open file that Linux must not change.
+    pub(super) fn is_protected(&self, link: &Path) -> bool {
+        let (Ok(target), Ok(file)) = (fs::read_link(link), link.metadata()) else { return false };
+        self.is_on_machine(&target, &file) && !self.paths.is_shared(&target)
+    }
+
+    /// Returns the private place of a path. An entry of the machine is copied there, and keeps its
+    /// number and its time.
+    pub(super) fn make_private(&mut self, path: &Path) -> io::Result<PathBuf> {
+        let Ok(original) = path.symlink_metadata() else { return self.paths.make_room(path) };
+        let private = self.paths.copy(path, &original)?;
+        let key = FileKey::of(&private.symlink_metadata()?);
+        let number = self.inodes.number(FileKey::of(&original));
+        self.note_creation(key, self.inodes.modified(&original));
+        self.inodes.restore_number(key, number);
+        Ok(private)
+    }
+
+    /// Notes a change of the directory that has, or had, an entry.
+    pub(super) fn note_entry_change(&mut self, path: &Path, time: Duration) {
+        self.outside.forget_name(path);
+        let directory = path.parent().and_then(|parent| self.paths.find(parent, true).ok());
+        if let Some(metadata) = directory.and_then(|found| found.real.metadata().ok()) {
+            self.inodes.note_change(FileKey::of(&metadata), time);
+        }
     }
 
     /// Returns a path that the program cannot name, for a file of the tracer.
@@ -103,9 +137,6 @@ impl Files {
 
     /// Gives the folder the files of a crash image. `time` is the time of day of that crash.
     pub(super) fn restore(&mut self, tree: &FileTree, time: Duration) -> io::Result<()> {
-        for key in &std::mem::take(&mut self.filled) {
-            self.inherited.insert(*key);
-        }
         self.sync_errors = SyncErrors::default();
         self.folder.restore(tree)?;
         self.restore_special_files(tree, time)?;
@@ -171,46 +202,12 @@ impl Files {
     pub(super) fn note_creation(&mut self, key: FileKey, time: Duration) {
         self.inodes.note_creation(key, time);
         self.sync_errors.forget(key);
-        self.inherited.remove(&key);
-        self.filled.remove(&key);
+        self.outside.forget_content(key);
     }
 
     /// Notes that a file has lost all its content.
     pub(super) fn note_truncation(&mut self, key: FileKey, time: Duration) {
         self.inodes.note_change(key, time);
-        self.inherited.remove(&key);
-    }
-
-    /// Notes a write to the file at a real path, if that is outside the folder and has a name.
-    pub(super) fn note_write(&mut self, key: FileKey, path: &Path, has_answered: bool) {
-        let is_unnamed = || path.symlink_metadata().is_err();
-        if path.starts_with(self.folder.root()) || path.starts_with("/proc") || is_unnamed() {
-            return;
-        }
-        let seen = self.paths.seen(path);
-        if self.trusts_shared_memory && seen.starts_with(SHARED_MEMORY) {
-            return;
-        }
-        self.written_outside.insert(seen);
-        if has_answered {
-            self.filled.insert(key);
-        }
-    }
-
-    pub(super) fn has_inherited_files(&self) -> bool {
-        !self.inherited.is_empty()
-    }
-
-    pub(super) fn is_inherited(&self, key: FileKey) -> bool {
-        self.inherited.contains(&key)
-    }
-
-    /// Explains that the program keeps data at a real path. `action` completes "the program …".
-    pub(super) fn escaped(&self, action: &str, path: &Path) -> Halt {
-        Halt::Unmodelled(format!(
-            "the program {action} {}, which no simulated crash reaches: keep all of the engine's \
-             files in the folder that `SPLITBRAIN_DATA` names",
-            self.paths.seen(path).display()
-        ))
+        self.outside.forget_content(key);
     }
 }

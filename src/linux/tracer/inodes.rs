@@ -8,9 +8,10 @@
 //! A file system reuses the number of a removed file at times that depend on other processes.
 
 use crate::{base::table::Table, linux::kernel::clock::EPOCH};
-use std::{
-    ffi::OsString, fs::Metadata, os::unix::fs::MetadataExt as _, path::Path, time::Duration,
-};
+use std::{ffi::OsString, fs::Metadata, os::unix::fs::MetadataExt as _, time::Duration};
+
+/// The bits of a mode that `chmod` sets.
+const PERMISSION_BITS: u32 = 0o7777;
 
 /// The real device and inode of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +40,8 @@ struct Inode {
     number: u64,
     /// Since 1970.
     modified: Option<Duration>,
+    /// What `chmod` has set, if the file is the machine's and keeps its real mode.
+    permissions: Option<u32>,
 }
 
 #[derive(Default)]
@@ -68,11 +71,15 @@ impl Inodes {
         self.table.entry_or_default(key).modified = Some(time);
     }
 
-    /// Notes a change of the directory that has, or had, an entry.
-    pub(super) fn note_entry_change(&mut self, path: &Path, time: Duration) {
-        if let Some(metadata) = path.parent().and_then(|parent| parent.metadata().ok()) {
-            self.note_change(FileKey::of(&metadata), time);
+    pub(super) fn mode(&self, metadata: &Metadata) -> u32 {
+        match self.table.get(&FileKey::of(metadata)).and_then(|inode| inode.permissions) {
+            Some(permissions) => metadata.mode() & !PERMISSION_BITS | permissions,
+            None => metadata.mode(),
         }
+    }
+
+    pub(super) fn set_mode(&mut self, key: FileKey, mode: u32) {
+        self.table.entry_or_default(key).permissions = Some(mode & PERMISSION_BITS);
     }
 
     /// Gives a restored file the number that it has had.
@@ -82,6 +89,6 @@ impl Inodes {
     }
 
     pub(super) fn note_creation(&mut self, key: FileKey, time: Duration) {
-        self.table.insert(key, Inode { number: 0, modified: Some(time) });
+        self.table.insert(key, Inode { modified: Some(time), ..Inode::default() });
     }
 }

@@ -36,14 +36,19 @@ impl Tracing {
     }
 
     fn run_preparation(self: &Arc<Self>, preparation: &Preparation) -> Prepared {
-        let mut variables = preparation.variables.clone();
-        variables.push(("SPLITBRAIN_PREPARE".to_owned(), "1".to_owned()));
         let tracer = RunTracer::new(Arc::clone(self), preparation.volatile.clone());
-        let mut folder = tracer
-            .prepare(variables, preparation.inherits_environment, &mut |call| accept(&call))
-            .map_err(describe)?;
+        let mut folder =
+            tracer.prepare(preparation, &mut |call| accept(&call)).map_err(describe)?;
         if DISK_BYTES_MAX < folder.files.stored_bytes() {
             return Err(format!("has prepared too large a folder: {}", CallError::TooLarge));
+        }
+        if let Some(path) = folder.private_files.omitted.first() {
+            return Err(format!(
+                "has prepared {}, which cannot be read or exceeds the {} MiB that are kept outside its \
+                 folder\nlet the preparation remove it, or name its folder with `--share`",
+                path.display(),
+                DISK_BYTES_MAX >> 20
+            ));
         }
         folder.files.share();
         Ok(Arc::new(folder))

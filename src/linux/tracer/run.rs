@@ -10,6 +10,7 @@ use super::{
     files::Files,
     launch::Invocation,
     machine::{Goal, Machine, Surroundings},
+    paths::is_temporary_folder,
     refusals::Refusals,
     shim,
 };
@@ -18,12 +19,13 @@ use crate::{
     engine::api::program::ERROR_OUTPUT_HEADING,
     engine::{
         api::{
-            prepared_folder::PreparedFolder,
+            prepared_folder::{Preparation, PreparedFolder},
+            private_files::PrivateFiles,
             remarks::Remarks,
             tracer::{Interruption, KernelModel, Observations, Refusal, Step, Tracer},
         },
         sim::cancel::{RunCancelled, unwind_if_cancelled},
-        storage::disk::FileTree,
+        storage::{disk::FileTree, session::DISK_BYTES_MAX},
     },
     linux::{
         kernel::{Kernel, clock::History},
@@ -51,10 +53,14 @@ pub(super) struct RunTracer {
     /// The variables that each boot gets besides the usual ones.
     variables: Vec<(String, String)>,
     prepared: Option<Arc<PreparedFolder>>,
+    /// Those of a restart, until its step is observed.
+    pub(super) private_files: Option<Arc<PrivateFiles>>,
 }
 
 /// The number that a preparation's boot has, so that its random bytes differ from those of every run.
 const BOOT_OF_PREPARATION: u32 = u32::MAX;
+/// The most that a restart keeps of its private files, for the export.
+const EXPORTED_BYTES_MAX: u64 = 8 << 20;
 
 fn real_duration(duration: time::Duration) -> Duration {
     Duration::from_nanos(duration.as_nanos())
@@ -109,6 +115,7 @@ impl Tracer for RunTracer {
             refusals,
             opened_files: files.folder.take_opened(),
             errors: files.anonymize(machine.output.take_new_errors()),
+            private_files: self.private_files.take(),
             ..Observations::default()
         }
     }
@@ -133,32 +140,38 @@ impl RunTracer {
             history: History::NONE,
             variables: Vec::new(),
             prepared: None,
+            private_files: None,
         }
     }
 
     /// Runs the program in an empty folder until it exits, and returns what it has left there.
     pub(super) fn prepare(
         mut self,
-        variables: Vec<(String, String)>,
-        inherits_environment: bool,
+        preparation: &Preparation,
         disk: &mut Disk<'_>,
     ) -> Result<PreparedFolder, Interruption> {
-        self.variables.extend(variables);
+        self.variables.clone_from(&preparation.variables);
+        self.variables.push(("SPLITBRAIN_PREPARE".to_owned(), "1".to_owned()));
         self.boots = BOOT_OF_PREPARATION - 1;
         let limit = length_of(Phase::Setup, self.tracing.timeout);
+        let model = preparation.model;
         let files = &FileTree::default();
-        let booted = if inherits_environment {
-            self.boot(files, KernelModel::Seeded(0), limit)
+        let booted = if preparation.inherits_environment {
+            self.boot(files, model, limit)
         } else {
             let invocation = Invocation::with_only(&self.tracing.command, &self.variables);
-            self.start(&invocation, files, KernelModel::Seeded(0))
+            self.start(&invocation, files, model)
         };
-        booted
+        let mut private_files = booted
             .and_then(|()| self.run("", Goal::Exit, limit, disk))
             .and_then(|()| self.kill())
+            .and_then(|()| Ok(self.files().save_private_files(DISK_BYTES_MAX)?))
             .map_err(|halt| self.interruption(halt, limit))?;
+        if !model.is_measured() {
+            private_files.entries.retain(|entry| !entry.path.ancestors().any(is_temporary_folder));
+        }
         let (files, _) = self.workplace.take().expect("the program has run");
-        Ok(files.into_prepared(self.history.ended_at, self.remarks))
+        Ok(files.into_prepared(self.history.ended_at, self.remarks, private_files))
     }
 
     /// The latest comes last.
@@ -170,17 +183,18 @@ impl RunTracer {
         self.machine.as_mut().expect("the first step is a boot")
     }
 
-    /// Ends what only a kill leaves: `/dev/shm`, the monotonic clock and the boot's id. Version 6 keeps them.
+    /// Ends what only a kill leaves: the folders in memory, the monotonic clock and the boot's id.
+    /// Version 6 keeps them.
     pub(super) fn lose_memory(
         &mut self,
         has_lost_power: bool,
         model: KernelModel,
     ) -> Result<(), Halt> {
-        if let Some((files, _)) = &self.workplace
+        if let Some((files, _)) = &mut self.workplace
             && has_lost_power
             && model != KernelModel::Version6
         {
-            files.paths.empty_shared_memory()?;
+            files.paths.clear_memory()?;
             self.history.powered_on_at = None;
         }
         Ok(())
@@ -223,12 +237,16 @@ impl RunTracer {
         create_kernel: impl FnOnce(u32, History) -> Kernel,
     ) -> Result<(), Halt> {
         assert!(self.machine.is_none(), "the previous boot has been killed");
-        if self.workplace.is_none() {
+        if let Some((files, _)) = &self.workplace {
+            self.private_files = Some(Arc::new(files.save_private_files(EXPORTED_BYTES_MAX)?));
+        } else {
             let scratch = self.tracing.scratch.get_or_init(|| TemporaryFolder::create(None));
             let scratch = scratch.as_ref().map_err(|error| io::Error::other(error.to_string()))?;
-            let mut files = Files::create(scratch.add_subfolder()?, self.volatile.clone(), model)?;
+            let shared = &self.tracing.shared;
+            let mut files =
+                Files::create(scratch.add_subfolder()?, self.volatile.clone(), shared, model)?;
             if let Some(prepared) = &self.prepared {
-                files.start_from(prepared);
+                files.start_from(prepared)?;
             }
             self.workplace = Some((files, Alarm::start()?));
         }
@@ -320,10 +338,12 @@ impl RunTracer {
         let machine = self.machine.take()?;
         let (files, _) = self.workplace.as_mut().expect("a boot has its files");
         self.history = machine.kernel.clock.history();
+        files.end_boot(&machine.kernel.processes.ids());
         self.remarks.add(&Remarks {
             refusals: self.refusals.of_boot().iter().cloned().collect(),
             written_outside: files
-                .written_outside
+                .outside
+                .written
                 .iter()
                 .map(|it| it.display().to_string())
                 .collect(),

@@ -37,7 +37,7 @@ use crate::{
             tracer::{CallResult, FileCall, Interruption, KernelModel, Refusal, Step, Tracer},
         },
         faults::script::ChoiceKind,
-        observe::record::RunRecord,
+        observe::record::{Restart, RunRecord},
         sim::{runner::Catalog, setup::RunSetup},
     },
 };
@@ -149,9 +149,13 @@ impl TracedProgram {
 
     /// Returns the folder that the program prepares. It does so once in a command, and a failure stops
     /// that command.
-    pub(crate) fn prepared_folder(&self) -> Arc<PreparedFolder> {
-        let volatile = self.0.volatile.clone();
-        self.prepare(&Preparation { volatile, variables: Vec::new(), inherits_environment: true })
+    pub(crate) fn prepared_folder<P: Protocol>(&self, ctx: &mut Ctx<'_, P>) -> Arc<PreparedFolder> {
+        self.prepare(&Preparation {
+            volatile: self.0.volatile.clone(),
+            variables: Vec::new(),
+            inherits_environment: true,
+            model: seeded_model(0, ctx),
+        })
     }
 
     fn prepare(&self, preparation: &Preparation) -> Arc<PreparedFolder> {
@@ -189,6 +193,13 @@ impl TracedProgram {
             survived: Set::new(),
             remarks: Remarks::default(),
         }
+    }
+}
+
+fn seeded_model<P: Protocol>(draw: u64, ctx: &mut Ctx<'_, P>) -> KernelModel {
+    match ctx.has(Correction::MeasuredKernel) {
+        true => KernelModel::Seeded(draw),
+        false => KernelModel::Version7(draw),
     }
 }
 
@@ -252,7 +263,19 @@ impl TracedRun {
             ctx.note_opened_files(&observations.opened_files);
             ctx.note_error_output(&observations.errors);
         }
+        self.note_private_files(ctx);
         result
+    }
+
+    /// Keeps the private files for the export, if the latest step was a restart of this node.
+    pub(crate) fn note_private_files<P: Protocol>(&self, ctx: &mut Ctx<'_, P>) {
+        let latest = self.steps_taken().last();
+        if let Some(files) = latest.and_then(|entry| entry.observations.private_files.clone()) {
+            let node = ctx.me();
+            let observer = &mut ctx.core().observer;
+            let after = observer.trace().latest();
+            observer.record.restarts.push(Restart { node, after, files });
+        }
     }
 
     /// Draws the order and the stalls of a boot's threads. A calm script has no stalls.
@@ -262,13 +285,8 @@ impl TracedRun {
         }
         let me = ctx.me();
         let draw = |random| below(random, MODES);
-        KernelModel::Seeded(ctx.core().draw_choice(
-            me,
-            THREADS_CHOICE,
-            Topic::NONE,
-            ChoiceKind::Free,
-            draw,
-        ))
+        let draw = ctx.core().draw_choice(me, THREADS_CHOICE, Topic::NONE, ChoiceKind::Free, draw);
+        seeded_model(draw, ctx)
     }
 
     /// Returns the step that lets the time pass which the simulator has spent since the last one.

@@ -23,7 +23,7 @@ use crate::{
     engine::{
         api::{
             host_tracer::{HostAction, HostClocks, HostReport, HostSpec, HostStep, Line, Segment},
-            tracer::{Interruption, KernelModel},
+            tracer::Interruption,
         },
         hosts::Parcel,
         network::Endpoint,
@@ -130,10 +130,7 @@ impl Cluster {
 
     pub(super) fn boot(&mut self, host: Endpoint, files: &FileTree, hosts: &mut Hosts<'_>) {
         let node = self.owner(host).ok();
-        let draw = match node.map(|node| TracedRun::draw_model(&mut hosts.node(node))) {
-            Some(KernelModel::Seeded(draw)) => draw,
-            Some(KernelModel::Version6) | None => 0,
-        };
+        let draw = node.map_or(0, |node| TracedRun::draw_model(&mut hosts.node(node)).draw());
         let nanos = digest(&(draw, host.0)).fold.short() % BOOT_NANOS_BOUND;
         let state = self.host(host);
         state.is_running = true;
@@ -207,6 +204,7 @@ impl Cluster {
         }
         if let Some(node) = node {
             hosts.note_opened_files(node, &opened_files);
+            self.run.note_private_files(&mut hosts.node(node));
         }
         for segment in segments {
             self.send(host, segment, hosts);

@@ -26,7 +26,11 @@ fn a_command_prepares_once_and_each_seed_starts_from_a_durable_copy() {
     let on_set = format!("echo 2 1<>catalog; sync catalog; {SAVE}");
     let folder = prepared("prepared", &format!("{INSTALL}\n{check}"), &on_set);
     folder.write("s.ron", &folder.read("s.ron").replace(r#""5ms""#, r#""25ms""#));
-    call(&folder, 0, &["sweep", "s.ron", "-n", "3", "-j", "2", "--program", "sh driver.sh"]);
+    call(
+        &folder,
+        0,
+        &["sweep", "s.ron", "-n3", "-j2", "--program", "sh driver.sh", "--share", "."],
+    );
     assert_eq!(folder.read("preparations"), "\n");
 
     let trace = run(&folder, 0, &["--trace"]);

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   run ──▶ each node's last crash ──a rerun, step by step──▶ files/NODE/PATH
+//!   a traced program's private files, as the next boot has found them ──▶ files/NODE.outside/PATH
 //! ```
 //!
 //! The user's storage engine can then open them without splitbrain.
@@ -10,11 +11,16 @@ use crate::{
     base::ids::{EventId, NodeId},
     checkers::Verdict,
     cli::{prelude::*, support::panics::catch_panic},
-    engine::{observe::trace::TraceKind, storage::disk::FileTree},
+    engine::{
+        api::private_files::{PrivateContent, PrivateFiles},
+        observe::trace::TraceKind,
+        storage::disk::FileTree,
+    },
     linux::support::file_tree,
 };
 use std::{
-    io::ErrorKind,
+    fs,
+    io::{self, ErrorKind},
     path::{Component, Path},
 };
 
@@ -24,7 +30,7 @@ const FOLDER: &str = "files";
 /// Writes the files below `run_folder`, in place of an earlier export. Returns the folder of each node.
 pub(super) fn export(run: &Run, plan: &Plan, run_folder: &Path) -> Result<Vec<String>, String> {
     let disks = after_crashes(run, plan);
-    if disks.is_empty() {
+    if disks.is_empty() && private_files(run).is_empty() {
         return Err("--export files: no node of this run has files after a crash".to_owned());
     }
     write(disks, run, run_folder)
@@ -52,7 +58,7 @@ pub(crate) fn write(
     run_folder: &Path,
 ) -> Result<Vec<String>, String> {
     let folder = run_folder.join(FOLDER);
-    if let Err(error) = std::fs::remove_dir_all(&folder)
+    if let Err(error) = fs::remove_dir_all(&folder)
         && error.kind() != ErrorKind::NotFound
     {
         return Err(format!("failed to remove {}: {error}", folder.display()));
@@ -65,7 +71,45 @@ pub(crate) fn write(
             .map_err(|error| format!("failed to write {}: {error}", node_folder.display()))?;
         written.push(node_folder.display().to_string());
     }
+    for (node, files) in private_files(run) {
+        let node_folder = folder.join(relative(&format!("{}.outside", run.catalog.node(node)))?);
+        write_private_files(files, &node_folder)
+            .map_err(|error| format!("failed to write {}: {error}", node_folder.display()))?;
+        written.push(node_folder.display().to_string());
+    }
     Ok(written)
+}
+
+/// Returns what each traced program has found outside its folder after that crash, if anything.
+fn private_files(run: &Run) -> Vec<(NodeId, &PrivateFiles)> {
+    let after_crash = |(crash, node)| {
+        let restart = run.record.restarts.iter().find(|it| it.node == node && crash <= it.after)?;
+        let files = &*restart.files;
+        (!files.entries.is_empty() || !files.omitted.is_empty()).then_some((node, files))
+    };
+    last_crashes(run).into_iter().filter_map(after_crash).collect()
+}
+
+/// Writes the files and directories. An empty `PATH.omitted` stands for one that was not kept.
+fn write_private_files(files: &PrivateFiles, folder: &Path) -> io::Result<()> {
+    let place_of = |path: &Path| {
+        let place = folder.join(path.strip_prefix("/").expect("the path is absolute"));
+        fs::create_dir_all(place.parent().expect("it is below the folder")).map(|()| place)
+    };
+    for entry in &files.entries {
+        match &entry.content {
+            PrivateContent::Directory => fs::create_dir_all(place_of(&entry.path)?)?,
+            PrivateContent::File(bytes) => fs::write(place_of(&entry.path)?, bytes)?,
+            // A link could lead out of the export.
+            PrivateContent::Link(_) | PrivateContent::Pipe => {}
+        }
+    }
+    for path in &files.omitted {
+        let mut marker = place_of(path)?.into_os_string();
+        marker.push(".omitted");
+        fs::write(marker, "")?;
+    }
+    Ok(())
 }
 
 /// Returns each node's last crash before the violation, or in the whole run, in their order.

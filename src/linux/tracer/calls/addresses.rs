@@ -102,7 +102,7 @@ impl Call<'_, '_> {
             }));
         }
         let written = bytes.split(|byte| *byte == 0).next().unwrap_or_default().to_vec();
-        let key = self.resolve(HERE, path_of(&written))?.seen.into_os_string().into_vec();
+        let key = self.absolute(path_of(&written))?.into_os_string().into_vec();
         Ok(Address::Unix(UnixName { written, key, file: None }))
     }
 

@@ -7,7 +7,10 @@
 #![expect(non_upper_case_globals, reason = "the names of the C library")]
 
 use super::{
-    locations::PathArgument,
+    locations::{
+        LastLink::{self, Followed, Unfollowed},
+        PathArgument,
+    },
     prelude::*,
     users::Identity::{Group, User},
 };
@@ -66,8 +69,9 @@ impl Call<'_, '_> {
             SYS_mkdirat => self.make_directory(path_at(1)),
             SYS_mknod => self.make_node(path(0)),
             SYS_mknodat => self.make_node(path_at(1)),
-            SYS_unlink | SYS_rmdir => self.remove(path(0)),
-            SYS_unlinkat => self.remove(path_at(1)),
+            SYS_unlink => self.remove(path(0), 0),
+            SYS_rmdir => self.remove(path(0), AT_REMOVEDIR),
+            SYS_unlinkat => self.remove(path_at(1), c as c_int),
             SYS_rename => self.rename([path(0), path(1)], 0),
             SYS_renameat => self.rename([path_at(1), path_at(3)], 0),
             SYS_renameat2 => self.rename([path_at(1), path_at(3)], e as u32),
@@ -94,18 +98,20 @@ impl Call<'_, '_> {
             SYS_lchown => self.change_owner(path(0), AT_SYMLINK_NOFOLLOW),
             SYS_fchownat => self.change_owner(path_at(1), e as c_int),
             SYS_fchown => self.kind(a).map(|_| Reply::Value(0)).map_err(Into::into),
-            SYS_setxattr | SYS_lsetxattr | SYS_removexattr | SYS_lremovexattr => {
-                self.change_attribute(Some(path(0)))
+            SYS_chmod => self.change_mode(path(0), b as u32),
+            SYS_fchmodat => self.change_mode(path_at(1), c as u32),
+            SYS_fchmod => self.change_mode_of_descriptor(a, b as u32),
+            SYS_setxattr | SYS_removexattr => self.change_attribute(path(0), Followed),
+            SYS_lsetxattr | SYS_lremovexattr => self.change_attribute(path(0), Unfollowed),
+            SYS_fsetxattr | SYS_fremovexattr => self.change_attribute_of_descriptor(a),
+            SYS_access | SYS_chdir | SYS_getxattr | SYS_listxattr => {
+                self.pass_at(path(0), Followed)
             }
-            SYS_fsetxattr | SYS_fremovexattr => self.change_attribute(None),
-            SYS_access | SYS_chdir | SYS_chmod | SYS_getxattr | SYS_lgetxattr | SYS_listxattr
-            | SYS_llistxattr => self.pass_at(path(0)),
-            SYS_faccessat | SYS_faccessat2 | SYS_fchmodat => self.pass_at(path_at(1)),
-            SYS_fchmod | SYS_inotify_init | SYS_inotify_init1 => Ok(Reply::Pass),
-            SYS_inotify_add_watch => {
-                self.machine.watches_files = true;
-                self.pass_at(path(1))
-            }
+            SYS_lgetxattr | SYS_llistxattr => self.pass_at(path(0), Unfollowed),
+            SYS_faccessat => self.pass_at(path_at(1), Followed),
+            SYS_faccessat2 => self.pass_at(path_at(1), LastLink::of_flags(d as c_int)),
+            SYS_inotify_init | SYS_inotify_init1 => Ok(Reply::Pass),
+            SYS_inotify_add_watch => self.watch(path(1), c as u32),
 
             // Descriptors.
             SYS_close => self.close(a),

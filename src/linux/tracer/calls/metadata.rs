@@ -6,16 +6,21 @@
 //!   simulated   the inode's number, the times, the owner, the order of a directory, the free space
 //! ```
 
-use super::{locations::PathArgument, prelude::*, supplied::PROC_PREFIX};
+use super::{
+    locations::{LastLink, Location, PathArgument},
+    prelude::*,
+    supplied::PROC_PREFIX,
+};
 use crate::{
     base::order::Order as _,
     linux::tracer::{
         descriptors::link,
         inodes::{Entry, FileKey},
         memory::{Field as _, PAGE_BYTES},
+        paths::Layer,
     },
 };
-use rustix::fs::{Dir, SeekFrom, seek};
+use rustix::fs::{Dir, Mode, SeekFrom, chmod, seek};
 use std::{
     ffi::OsStr,
     fs::{self, Metadata},
@@ -58,7 +63,7 @@ impl Call<'_, '_> {
             let metadata = link.metadata().map_err(|_| Errno::EBADF)?;
             return Ok((link, metadata));
         }
-        let real = self.locate(path)?.real;
+        let real = self.look_up(path, LastLink::of_flags(flags))?.real;
         let found = if flags & libc::AT_SYMLINK_NOFOLLOW == 0 {
             real.metadata()
         } else {
@@ -89,6 +94,7 @@ impl Call<'_, '_> {
         let (user, group) = self.owner();
         let inode = self.files.inodes.number(FileKey::of(metadata));
         let time = self.files.inodes.modified(metadata);
+        let mode = self.files.inodes.mode(metadata);
         let seconds = time.as_secs() as i64;
         let nanos = time.subsec_nanos();
         let size = match metadata.file_type() {
@@ -102,7 +108,7 @@ impl Call<'_, '_> {
 
         let bytes = match self.number {
             libc::SYS_statx => extended_status(
-                metadata,
+                (metadata, mode),
                 (device, inode, links),
                 (user, group),
                 (size, blocks),
@@ -112,7 +118,7 @@ impl Call<'_, '_> {
                 st_dev: device.into(),
                 st_ino: inode,
                 st_nlink: links,
-                st_mode: metadata.mode(),
+                st_mode: mode,
                 st_uid: user,
                 st_gid: group,
                 st_rdev: metadata.rdev(),
@@ -137,7 +143,7 @@ impl Call<'_, '_> {
         const PROC: u64 = 0x9fa0;
         const TMPFS: u64 = 0x0102_1994;
         let real = match path {
-            Some(path) => self.locate(path)?.real,
+            Some(path) => self.locate(path, LastLink::Followed)?.real,
             None => link(self.memory.0, self.arguments[0] as RawFd),
         };
         let supplied = self.files.hidden_path(PROC_PREFIX);
@@ -162,7 +168,7 @@ impl Call<'_, '_> {
     }
 
     pub(super) fn read_link(&mut self, path: PathArgument, buffer: u64, room: u64) -> Served {
-        let location = self.locate(path)?;
+        let location = self.look_up(path, LastLink::Unfollowed)?;
         let target = match location.seen.to_str() {
             Some("/proc/self") => self.process.0.to_string().into(),
             Some("/proc/thread-self") => {
@@ -254,8 +260,63 @@ impl Call<'_, '_> {
             };
             entries.push(Entry { name, key: FileKey { inode: entry.ino(), ..key }, kind });
         }
+        if !directory.starts_with(self.files.paths.root()) {
+            self.add_private_entries(&directory, &mut entries)?;
+        }
         entries.order_by(|one, other| one.name.cmp(&other.name));
+        if self.files.has_inherited_names() {
+            let seen = self.seen(&directory);
+            entries.iter().try_for_each(|entry| self.files.check_name(&seen.join(&entry.name)))?;
+        }
         Ok(entries.into())
+    }
+
+    /// Turns the entries of a directory of the machine into those that the program sees.
+    fn add_private_entries(
+        &self,
+        directory: &Path,
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), Failure> {
+        let paths = &self.files.paths;
+        entries.retain(|entry| !paths.is_hidden(&directory.join(&entry.name)));
+        for private in paths.private_entries(directory)? {
+            let name = private.file_name();
+            let metadata = paths.find(&directory.join(&name), true)?.real.symlink_metadata()?;
+            entries.retain(|entry| entry.name != name);
+            let kind = (metadata.mode() >> 12) as u8;
+            entries.push(Entry { name, key: FileKey::of(&metadata), kind });
+        }
+        Ok(())
+    }
+
+    pub(super) fn change_mode(&mut self, path: PathArgument, mode: u32) -> Served {
+        let location = self.locate(path, LastLink::Followed)?;
+        self.change_mode_at(location, mode)
+    }
+
+    fn change_mode_at(&mut self, location: Location, mode: u32) -> Served {
+        let metadata = location.real.metadata().map_err(for_program)?;
+        // Directories and devices stay the machine's, and only appear to have the mode.
+        let is_original = location.layer == Layer::Machine && !metadata.is_file();
+        if is_original || location.layer == Layer::ReadOnly {
+            self.files.inodes.set_mode(FileKey::of(&metadata), mode);
+        } else {
+            chmod(&self.make_changeable(location)?.real, Mode::from_raw_mode(mode))?;
+        }
+        DONE
+    }
+
+    pub(super) fn change_mode_of_descriptor(&mut self, descriptor: u64, mode: u32) -> Served {
+        self.kind(descriptor)?;
+        let link = self.base_link(descriptor);
+        if !self.files.is_protected(&link) {
+            return Ok(Reply::Pass);
+        }
+        // The descriptor keeps the machine's file, and its name gets the copy.
+        self.files.inodes.set_mode(FileKey::of(&link.metadata()?), mode);
+        let own_link = format!("/proc/thread-self/fd/{}", descriptor as RawFd);
+        let location = self.resolve(HERE, Path::new(&own_link), LastLink::Followed)?;
+        self.change_mode_at(location, mode)
     }
 
     /// Serves `utime`, `utimes` and `utimensat`. Only the time of the last change is kept.
@@ -281,23 +342,43 @@ impl Call<'_, '_> {
         DONE
     }
 
-    /// Sets or removes an extended attribute of a path, or of the descriptor.
-    pub(super) fn change_attribute(&mut self, path: Option<PathArgument>) -> Served {
-        let location = path.map(|path| self.locate(path)).transpose()?;
-        let target = match &location {
-            Some(location) => location.target(),
-            None => Some(self.target(self.arguments[0])?),
-        };
-        if target.is_some_and(|target| target.starts_with(self.files.folder.root())) {
+    /// Serves `inotify_add_watch`. The program's changes of a directory are all in the private layer.
+    pub(super) fn watch(&mut self, path: PathArgument, mask: u32) -> Served {
+        self.machine.watches_files = true;
+        let follows = mask & libc::IN_DONT_FOLLOW == 0;
+        let mut location =
+            self.locate(path, if follows { LastLink::Followed } else { LastLink::Unfollowed })?;
+        if location.layer == Layer::Machine && location.is_directory() {
+            location = self.make_changeable(location)?;
+        }
+        self.pass_to(&location)
+    }
+
+    /// Sets or removes an extended attribute.
+    pub(super) fn change_attribute(&mut self, path: PathArgument, last: LastLink) -> Served {
+        let location = self.locate(path, last)?;
+        location.kind.ok_or(Errno::ENOENT)?;
+        if matches!(location.layer, Layer::Machine | Layer::ReadOnly)
+            || location.real.starts_with(self.files.folder.root())
+        {
             return self.refuse("extended attributes", Errno::EOPNOTSUPP);
         }
-        location.map_or(Ok(Reply::Pass), |location| self.pass_to(&location))
+        value(self.run_change_at(&[&location])?)
+    }
+
+    pub(super) fn change_attribute_of_descriptor(&mut self, descriptor: u64) -> Served {
+        if self.target(descriptor)?.starts_with(self.files.folder.root())
+            || self.files.is_protected(&self.base_link(descriptor))
+        {
+            return self.refuse("extended attributes", Errno::EOPNOTSUPP);
+        }
+        Ok(Reply::Pass)
     }
 }
 
 /// Returns a `statx`, which not every C library declares.
 fn extended_status(
-    metadata: &Metadata,
+    (metadata, mode): (&Metadata, u32),
     (device, inode, links): (u32, u64, u64),
     (user, group): (u32, u32),
     (size, blocks): (u64, u64),
@@ -310,7 +391,7 @@ fn extended_status(
         stx_nlink: links as u32,
         stx_uid: user,
         stx_gid: group,
-        stx_mode: metadata.mode() as u16,
+        stx_mode: mode as u16,
         stx_ino: inode,
         stx_size: size,
         stx_blocks: blocks,

@@ -71,7 +71,7 @@ impl Call<'_, '_> {
     pub(super) fn execute(&mut self, path: PathArgument) -> Served {
         let mut arguments = self.arguments;
         if !self.is_empty(path)? {
-            let location = self.locate(path)?;
+            let location = self.locate_program(path)?;
             arguments = self.redirect(&[&location])?;
         }
         // A copy would keep a descriptor open that `exec` closes.

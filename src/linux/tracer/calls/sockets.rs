@@ -10,6 +10,7 @@
 use super::{
     addresses::{encode, path_of, wildcard},
     descriptors::blocks,
+    locations::LastLink,
     prelude::*,
     transfers::Transfer,
 };
@@ -25,6 +26,7 @@ use crate::linux::{
         control::Held,
         filter::{PAIR_TYPES, SOCKET_TYPE_MASK},
         inodes::FileKey,
+        paths::Layer,
     },
 };
 use rustix::{
@@ -128,14 +130,15 @@ impl Call<'_, '_> {
 
     /// Creates a file for `stat`, `chmod` and `unlink`. Nothing real listens on it. Returns its number.
     fn create_socket_file(&mut self, seen: &Path) -> Result<u64, Failure> {
-        let mut real = self.resolve(HERE, seen)?.real;
-        if real.symlink_metadata().is_ok() {
+        let mut location = self.resolve(HERE, seen, LastLink::Entry)?;
+        if location.kind.is_some() {
             return Err(Errno::EADDRINUSE.into());
         }
-        real.parent().unwrap_or(&real).metadata().map_err(for_program)?;
-        if real == seen {
-            real = self.files.paths.add_socket(seen)?;
+        // Parallel runs must not share the name.
+        if location.layer == Layer::Shared {
+            location.layer = Layer::Machine;
         }
+        let real = self.make_changeable(location)?.real;
         mknodat(CWD, &real, FileType::Socket, Mode::from_raw_mode(0o755), 0)?;
         let key = FileKey::of(&real.metadata()?);
         self.files.note_creation(key, self.time_of_day());
@@ -232,11 +235,12 @@ impl Call<'_, '_> {
         if OPTIONAL_SERVICES.iter().any(|service| seen.starts_with(service)) {
             return Err(Errno::ENOENT.into());
         }
-        let found = self.resolve(HERE, seen)?.real.metadata();
+        let location = self.resolve(HERE, seen, LastLink::Followed);
+        let found = location.and_then(|it| Ok(it.real.metadata().map_err(for_program)?));
         if found.is_err() {
             self.refusals.note_unreached(&Address::Unix(name.clone()));
         }
-        Ok(self.files.inodes.number(FileKey::of(&found.map_err(for_program)?)))
+        Ok(self.files.inodes.number(FileKey::of(&found?)))
     }
 
     /// Replaces the channel of a socket that tries again after a refusal, because one cannot stop being

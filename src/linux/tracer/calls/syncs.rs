@@ -165,6 +165,6 @@ impl Call<'_, '_> {
         if target.starts_with(root) || root.starts_with(target) || !holds_data {
             return Ok(());
         }
-        Err(self.files.escaped("has synced", target))
+        self.files.check_sync(target, &self.machine.kernel.processes.ids())
     }
 }

@@ -4,7 +4,11 @@
 //!   the bytes and their offset ──▶ the simulated disk ──▶ the real call writes as much as that has taken
 //! ```
 
-use super::{locations::PathArgument, prelude::*, transfers::Transfer};
+use super::{
+    locations::{LastLink, PathArgument},
+    prelude::*,
+    transfers::Transfer,
+};
 use crate::{
     engine::{
         api::tracer::{FileCall, KernelModel},
@@ -106,11 +110,16 @@ impl Call<'_, '_> {
     }
 
     pub(super) fn truncate_path(&mut self, path: PathArgument, length: u64) -> Served {
-        let location = self.locate(path)?;
-        let target = location.real.canonicalize().map_err(for_program)?;
+        let location = self.locate(path, LastLink::Followed)?;
+        match location.kind.ok_or(Errno::ENOENT)? {
+            kind if kind.is_dir() => return Err(Errno::EISDIR.into()),
+            kind if !kind.is_file() => return Err(Errno::EINVAL.into()),
+            _ => {}
+        }
+        let location = self.make_changeable(location)?;
         self.files.folder.trace_maps_before_change(self.disk)?;
-        let result = self.run_at(&[&location])?;
-        self.note_length(&target, length, result)
+        let result = self.run_change_at(&[&location])?;
+        self.note_length(&location.real, length, result)
     }
 
     fn note_length(&mut self, target: &Path, length: u64, result: i64) -> Served {

@@ -24,6 +24,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use rustix::process::{Resource, Rlimit, prlimit};
 use std::{fs, io};
 
 /// The offsets of the fields of a `siginfo_t`.
@@ -45,6 +46,24 @@ const IGNORED_BY_DEFAULT: u64 =
     bit(libc::SIGCHLD) | bit(libc::SIGCONT) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
 /// A thread that blocks these has blocked all signals.
 const OTHER_FAULTS: u64 = bit(libc::SIGILL) | bit(libc::SIGBUS) | bit(libc::SIGFPE);
+
+/// By default, each of these makes Linux write a core file.
+const DUMPING: u64 = OTHER_FAULTS
+    | bit(libc::SIGSEGV)
+    | bit(libc::SIGABRT)
+    | bit(libc::SIGTRAP)
+    | bit(libc::SIGSYS)
+    | bit(libc::SIGQUIT)
+    | bit(libc::SIGXCPU)
+    | bit(libc::SIGXFSZ);
+
+/// Keeps a dying process from leaving a core file on the machine, although it may have raised its limit.
+fn forbid_core_file(process: Pid) -> io::Result<()> {
+    let process = rustix::process::Pid::from_raw(process.as_raw());
+    // Linux ignores the limit 0 if it passes core files to a program, but not the limit 1.
+    let set = |bytes| prlimit(process, Resource::Core, Rlimit { current: bytes, maximum: bytes });
+    Ok(set(Some(1)).or_else(|_| set(Some(0))).map(drop)?)
+}
 
 /// Returns the bit of a signal in a mask.
 pub(in crate::linux::tracer) const fn bit(signal: c_int) -> u64 {
@@ -233,9 +252,10 @@ impl Machine {
         linux::set_signal_info(real, info)?;
 
         // Only another process can wait for the futexes of one that dies.
-        if self.processes.len() > 1 {
+        if self.processes.len() > 1 || DUMPING & bit(signal) != 0 {
             let SignalState { ignored, caught, .. } = SignalState::of(real)?;
             if (ignored | caught) & bit(signal) == 0 {
+                forbid_core_file(self.thread(id).tracee.process)?;
                 self.release_futexes_of_process(self.kernel.scheduler.process_of(id))?;
             }
         }

@@ -10,7 +10,7 @@ use crate::engine::api::{
     host_tracer::{HostReport, HostSpec, HostStep},
     prepared_folder::{Preparation, PreparedFolder},
     protocol::Protocol,
-    tracer::{CallResult, FileCall, Interruption, Step},
+    tracer::{CallResult, FileCall, Interruption, KernelModel, Step},
 };
 use std::{
     path::PathBuf,
@@ -24,7 +24,8 @@ impl TracedProgram {
         variables: Vec<(String, String)>,
     ) -> Arc<PreparedFolder> {
         let volatile = self.0.volatile.clone();
-        self.prepare(&Preparation { volatile, variables, inherits_environment: false })
+        let model = KernelModel::Seeded(0);
+        self.prepare(&Preparation { volatile, variables, inherits_environment: false, model })
     }
 
     /// Returns the paths that may be the programs of the runs so far.

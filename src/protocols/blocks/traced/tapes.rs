@@ -57,12 +57,14 @@ impl Entry {
     /// Estimates its memory.
     fn bytes(&self) -> usize {
         let of_call = |(call, _): &(FileCall, _)| 2 * size_of::<FileCall>() + call.data_bytes();
-        let Observations { opened_files, errors, host, .. } = &self.observations;
+        let Observations { opened_files, errors, private_files, host, .. } = &self.observations;
         let texts = opened_files.iter().chain([errors]).chain(&self.result);
         let output =
             texts.map(|text| size_of::<String>() + text.len()).sum::<usize>() + host.bytes();
         let system_calls = self.observations.system_calls.len() * size_of::<SystemCall>();
-        size_of::<Self>() + output + system_calls + self.calls.iter().map(of_call).sum::<usize>()
+        let files = private_files.as_ref().map_or(0, |files| files.bytes());
+        let calls: usize = self.calls.iter().map(of_call).sum();
+        size_of::<Self>() + output + system_calls + files + calls
     }
 }
 

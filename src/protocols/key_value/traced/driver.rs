@@ -50,7 +50,8 @@ impl<'r> Driver<'r> {
     }
 
     pub(super) fn start_from_prepared_folder(&mut self, ctx: &mut Ctx<'_>) {
-        self.run.start_from(&ctx.config().program().prepared_folder(), ctx);
+        let prepared = ctx.config().program().prepared_folder(ctx);
+        self.run.start_from(&prepared, ctx);
     }
 
     /// Kills the process, if there is one. Returns whether all its changes to files were traced.
