@@ -201,11 +201,11 @@ fn new_recordings_and_shrunk_scenarios_state_the_current_version() {
     folder.call(0, &["run", "s.ron", "--set", "script=(messages: [])", "--record", "s.run"]);
     let recording = read_json(&folder.0.join("s.run"));
     assert_eq!(recording["schema"], "splitbrain.run/2");
-    assert_eq!(recording["version"], 7);
-    assert_eq!(folder.version_after_shrinking("s.run"), "7");
+    assert_eq!(recording["version"], 8);
+    assert_eq!(folder.version_after_shrinking("s.run"), "8");
 
     folder.call(0, &["shrink", "s.ron@1", "--budget", "20", "-o", "shrunk.ron"]);
-    assert_eq!(folder.version_after_shrinking("shrunk.ron@1"), "7");
+    assert_eq!(folder.version_after_shrinking("shrunk.ron@1"), "8");
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn a_scenario_of_a_newer_version_gets_one_error_at_that_version() {
     let folder = Folder::new("newer_scenario");
     let text = fs::read_to_string(released_path("runs/retried_call.ron")).unwrap();
     for (fields, message) in [
-        ("version: 8, novelty: 1,", "reads versions up to 7"),
+        ("version: 9, novelty: 1,", "reads versions up to 8"),
         ("version: 0,", "versions start at 1"),
         ("version: \"2\",", "error[SB"),
         ("version: 2, version: 2,", "error[SB"),
@@ -231,7 +231,7 @@ fn a_recording_of_a_newer_format_or_version_asks_for_a_newer_splitbrain() {
     for (format, version, message) in [
         (3, json!(2), "has format 3, but this splitbrain reads formats up to 2: open it with"),
         (3, json!("2.1"), "has format 3"),
-        (2, json!(8), "reads versions up to 7: open the file with a newer splitbrain"),
+        (2, json!(9), "reads versions up to 8: open the file with a newer splitbrain"),
         (2, Value::Null, "damaged: it has no `version`"),
     ] {
         let mut recording = read_json(&released_path("runs/retried_call.run"));
