@@ -245,7 +245,7 @@ impl<P: Protocol> Hosts<'_, P> {
     pub(crate) fn time_of(&self, host: Endpoint, elapsed: Duration) -> Time {
         let clock = self.core.host_clock(host);
         let (_, drift) = clock.offset_and_drift();
-        let horizon = self.core.setup.end.saturating_since(Time::ZERO);
+        let horizon = self.core.end.saturating_since(Time::ZERO);
         let mut time = clock.true_duration(elapsed);
         // The two conversions round independently.
         while time < horizon && drift.scale(time) < elapsed {
@@ -257,7 +257,7 @@ impl<P: Protocol> Hosts<'_, P> {
     /// Replaces the alarm with this number. `None` cancels it.
     pub(crate) fn set_alarm(&mut self, number: u32, at: Option<Time>) {
         let now = self.now();
-        let at = at.map(|at| at.max(now)).filter(|at| *at <= self.core.end);
+        let at = at.map(|at| at.max(now)).filter(|at| *at < Time::MAX);
         let old = self.core.host_state().alarms.get(&number).copied();
         if old.map(|alarm| alarm.at) == at {
             return;
@@ -344,6 +344,11 @@ impl<P: Protocol> Hosts<'_, P> {
     /// Starts the faults of chaos, if the scenario has it. Fails with their end if that has passed.
     pub(crate) fn begin_chaos(&mut self) -> Result<(), Time> {
         self.core.schedule_outages()
+    }
+
+    /// Lets the run last at least until this time.
+    pub(crate) fn extend_run(&mut self, until: Time) {
+        self.core.end = self.core.end.max(until);
     }
 
     /// Ends the run after the current instant.

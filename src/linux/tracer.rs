@@ -75,6 +75,7 @@ use launch::Invocation;
 use machine::Machine;
 use nix::{errno::Errno, libc::c_int};
 use run::RunTracer;
+use rustix::process::{Resource, getrlimit};
 use std::{
     io,
     path::{Path, PathBuf},
@@ -87,6 +88,14 @@ pub(crate) use launch::find_program;
 /// Fails if this machine cannot trace.
 pub(crate) fn check_machine() -> Result<(), String> {
     static TRIAL: OnceLock<Result<(), String>> = OnceLock::new();
+    if getrlimit(Resource::As).current.is_some() {
+        return Err(
+            "cannot be traced under a limit on virtual memory, because the tracer reserves \
+                    most addresses of each process\nrun `ulimit -v unlimited`; `ulimit -d` limits \
+                    only the memory that is used"
+                .to_owned(),
+        );
+    }
     TRIAL.get_or_init(try_tracing).clone().map_err(|reason| {
         format!(
             "cannot be traced on this machine ({reason})\ntracing needs ptrace, seccomp and \

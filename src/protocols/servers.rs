@@ -13,7 +13,8 @@
 //! | `drivers`, `admin`, `lines` | the work of the drivers, and their format |
 //! | `log_events` | the patterns that turn a server's output into events |
 //! | `evidence` | where the clients' values have been, for stories |
-//! | `output_tail` | a program's last lines, and the one that explains its exit |
+//! | `output_tail`, `log_limit` | a program's last lines, the one that explains its exit, and those that the log keeps |
+//! | `suspects`, `answers` | the refused calls and the failed requests that make a verdict inconclusive |
 //! | `final_check` | the writes and reads with which every run ends |
 //!
 //! No code here knows a particular server. The book's page on real servers is the specification.
@@ -21,6 +22,7 @@
 //! Limits: only registers and one set of items. `explore` and `matrix` need handlers, and refuse it.
 
 mod admin;
+mod answers;
 mod cluster;
 mod drivers;
 mod environment;
@@ -28,9 +30,11 @@ mod evidence;
 mod final_check;
 mod lines;
 mod log_events;
+mod log_limit;
 mod output_tail;
 mod processes;
 mod settings;
+mod suspects;
 
 use crate::{
     base::settings::Described as _,
@@ -46,7 +50,7 @@ use crate::{
         hosts::Hosts,
     },
     protocols::prelude::*,
-    vocabulary::servers::{self, FinalItems, FinalValues},
+    vocabulary::servers::{self, FinalItems, FinalValues, SERVERS_AGREE, Uncontacted, Unused},
 };
 use cluster::Cluster;
 use serde::{Deserialize, Serialize};
@@ -113,7 +117,8 @@ impl Protocol for Servers {
     const EXAMPLE_CHECKS: &'static str = "Cluster";
     const UNDERSTANDS: &'static [RequestKind] =
         &[RequestKind::Read, RequestKind::Write, RequestKind::Cas, RequestKind::Append];
-    const WORDS: &'static [&'static CustomTypeInfo] = &[FinalItems::INFO, FinalValues::INFO];
+    const WORDS: &'static [&'static CustomTypeInfo] =
+        &[FinalItems::INFO, FinalValues::INFO, Uncontacted::INFO, Unused::INFO];
     const NEEDS_PROGRAM: bool = true;
 
     type Config = Config;
@@ -152,6 +157,12 @@ impl Protocol for Servers {
             has_varying_bytes: true,
             ..Declarations::default()
         }
+    }
+
+    /// Only a run shows whether the driver sends its requests to the servers that they name.
+    fn unreachable_properties(_: &Config, _: &ScenarioInputs<'_>) -> Vec<UnreachableProperty> {
+        let reason = "the driver has contacted fewer than two servers in the final check";
+        vec![UnreachableProperty::certain(SERVERS_AGREE, reason)]
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

@@ -54,6 +54,7 @@ use crate::{
     },
     engine::{
         clients::{RequestStream, StoppedClient},
+        events::request_kinds::RequestKind,
         observe::outline::NO_TEXT,
         sim::runner::{RunSummary, Simulation, StopReason},
     },
@@ -258,7 +259,7 @@ pub(crate) enum GapKind {
     Model,
     /// An omitted step that no run reached.
     Step,
-    /// A call that a traced program was refused, or a file that it wrote outside its folder.
+    /// What the runs of a traced program do not cover, such as a call that it was refused.
     Program,
 }
 
@@ -310,6 +311,19 @@ impl Account {
             );
         }
         Self { gaps, left_out: omissions(plan, &Situations::default()), ..Self::default() }
+    }
+
+    /// Says that a pass of real servers does not cover the order of their reads, if no check does.
+    pub(crate) fn add_unordered_reads(&mut self, plan: &Plan) {
+        let has_reads = plan.setup.workload.asks().contains(&RequestKind::Read);
+        let is_checked = plan.checks.iter().any(|check| check.name == "Linearizable");
+        let program = TracedProgram::of(&plan.catalog).filter(|_| plan.catalog.has_hosts());
+        if let Some(program) = program.filter(|_| has_reads && !is_checked) {
+            let message = "the order of reads was not checked, so a stale read passes: add \
+                           `checks: [Linearizable]` if the servers promise that";
+            program.warn(message.to_owned());
+            self.gaps.push(Gap::new(Severity::Warning, GapKind::Program, None, message.to_owned()));
+        }
     }
 
     /// Marks the differences from real products that the runs came near.

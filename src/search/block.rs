@@ -294,7 +294,7 @@ impl<'p> Worker<'p> {
         if !has_no_write {
             checked.judgements.iter().for_each(|judgement| stats.record_check(judgement));
         }
-        stats.record_observations(&self.plan.catalog, simulation.counters());
+        stats.record_observations(&self.plan.catalog, simulation.counters(), simulation.history());
     }
 
     fn violations(&self, checked: &CheckedRun) -> Vec<(Fingerprint, String)> {

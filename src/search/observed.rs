@@ -4,8 +4,13 @@
 
 use super::sweep_stats::{Occurrences, SweepStats, entry};
 use crate::{
-    base::text::plural::plural,
-    engine::{observe::counters::Counters, sim::runner::Catalog},
+    base::{table::Table, text::plural::plural},
+    engine::{
+        events::{operations::HistoryEntry, request_kinds::RequestKind},
+        observe::counters::Counters,
+        sim::runner::Catalog,
+    },
+    vocabulary::servers::is_answered,
 };
 
 /// How often a log event has occurred.
@@ -18,7 +23,12 @@ pub(crate) struct EventCount<'a> {
 
 impl SweepStats {
     /// Counts one run, if its nodes are real servers.
-    pub(super) fn record_observations(&mut self, catalog: &Catalog, counters: &Counters) {
+    pub(super) fn record_observations(
+        &mut self,
+        catalog: &Catalog,
+        counters: &Counters,
+        history: &[HistoryEntry],
+    ) {
         if !catalog.has_hosts() {
             return;
         }
@@ -26,6 +36,23 @@ impl SweepStats {
         for (event, count) in catalog.log_event_counts(counters) {
             entry(&mut self.log_events, event).record(count);
         }
+        let mut answers = Table::<&str, u64>::new();
+        for request in history {
+            let kind = RequestKind::of(request.operation).name();
+            *answers.entry_or_default(kind) += u64::from(is_answered(request));
+        }
+        for (kind, count) in answers {
+            entry(&mut self.answers, kind).record(count);
+        }
+    }
+
+    /// Returns why the sweep is inconclusive, if no request of some kind was answered.
+    pub(super) fn unanswered_kind(&self) -> Option<String> {
+        let (kind, _) = self.answers.iter().find(|(_, answers)| answers.times == 0)?;
+        Some(format!(
+            "no request of the kind `{kind}` was answered in {}: this sweep proves nothing about it",
+            plural(self.seeds, "seed")
+        ))
     }
 
     /// Returns `None` unless the nodes are real servers.

@@ -121,6 +121,9 @@ pub(crate) fn of_sweep(
     let mut account = Account::of(plan);
     add_exemptions(&mut account, header, &result.tally, &plan.exemptions());
     add_mistakes(&mut account, plan, &result.tally);
+    if result.tally.failures.is_empty() && result.tally.seeds > 0 {
+        account.add_unordered_reads(plan);
+    }
     let may_rerun = result.ending != SweepStopReason::Interrupted && result.tally.seeds > 0;
     // These reruns look for mistakes in handlers, and would boot real servers again.
     let has_handlers = !plan.catalog.has_hosts();

@@ -53,6 +53,8 @@ pub struct SweepStats {
     pub discarded_rules: BTreeMap<String, RuleStats>,
     /// The successful requests. `None` unless the nodes are real servers.
     pub successes: Option<Occurrences>,
+    /// The answered requests of each kind that the clients of real servers have sent.
+    pub answers: BTreeMap<String, Occurrences>,
     /// The events in the logs of real servers, by name.
     pub log_events: BTreeMap<String, Occurrences>,
     /// The failures, by fingerprint. They are serialized as separate lines.
@@ -245,6 +247,9 @@ impl SweepStats {
         }
         if let Some(successes) = other.successes {
             self.successes.get_or_insert_default().add(successes);
+        }
+        for (kind, counts) in other.answers {
+            self.answers.entry(kind).or_default().add(counts);
         }
         for (event, counts) in other.log_events {
             self.log_events.entry(event).or_default().add(counts);

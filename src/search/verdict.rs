@@ -133,6 +133,7 @@ pub fn verdict(header: &SweepHeader, result: &SweepResult) -> SweepVerdict {
     // A missing fault comes first, because it can be the reason for an unexercised property.
     let untested = uninjected_fault(header, stats)
         .or_else(|| guard_without_faults(header, &exemptions, stats.seeds))
+        .or_else(|| stats.unanswered_kind().filter(|_| header.expect.is_empty()))
         .or_else(|| describe_low_coverage(header, stats));
     untested.filter(|_| !is_slice).map_or(SweepVerdict::AsExpected, SweepVerdict::Undecided)
 }

@@ -1,7 +1,7 @@
 //! What a cluster of real servers reports about its exits and its final state.
 //!
 //! ```text
-//!   Servers ── exit · foreign_value · no_recovery · FinalItems · FinalValues ──▶ the check `Cluster`
+//!   Servers ── exit · foreign_value · no_recovery · FinalItems · FinalValues · … ──▶ the check `Cluster`
 //! ```
 //!
 //! Those that quote a program are named events, because only those carry text.
@@ -12,12 +12,16 @@ use crate::{
         events::{
             custom::CustomValue,
             named::{EventSchema, NamedEvent},
+            operations::{HistoryEntry, OpOutcome, Operation},
         },
         sim::runner::Catalog,
     },
 };
 
 const DESCRIBED_KEYS_MAX: usize = 4;
+
+/// The property that compares the final readings.
+pub(crate) const SERVERS_AGREE: &str = "servers_agree";
 
 pub(crate) const EXIT: &str = "exit";
 pub(crate) const FOREIGN_VALUE: &str = "foreign_value";
@@ -27,7 +31,7 @@ pub(crate) fn events() -> Vec<EventSchema> {
     vec![
         EventSchema::new(
             EXIT,
-            "A server's process ends by itself. It is `explained` after a fault of its disk.",
+            "A server's program ends by itself, or one of its children crashes. It is `explained` after a fault of its disk.",
             &["how", "output", "explained"],
         ),
         EventSchema::new(FOREIGN_VALUE, "A server returns a text that no client sends.", &["text"]),
@@ -37,6 +41,21 @@ pub(crate) fn events() -> Vec<EventSchema> {
             &["reason", "explained"],
         ),
     ]
+}
+
+/// Keeps the words of a line of output that have no digit, since times, names and offsets vary.
+pub(crate) fn without_numbers(line: &str) -> String {
+    let words =
+        line.split_whitespace().filter(|word| !word.contains(|it: char| it.is_ascii_digit()));
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// Returns whether a request has shown that its kind works. A compare-and-set may rightly fail.
+pub(crate) fn is_answered(entry: &HistoryEntry) -> bool {
+    matches!(
+        (entry.operation, entry.ending),
+        (_, Some((_, OpOutcome::Ok(_)))) | (Operation::Cas { .. }, Some((_, OpOutcome::NotDone)))
+    )
 }
 
 /// Returns the text of an event's field.
@@ -71,4 +90,10 @@ crate::words! {
 
     /// The values that a server returns in the final check, for the keys that clients have written.
     pub(crate) struct FinalValues { keys: List<u32>, values: List<i64> }
+
+    /// The driver has sent a server nothing in the final check, so its reading came from another.
+    pub(crate) struct Uncontacted {}
+
+    /// Nor has any other host sent that server bytes, in the whole run.
+    pub(crate) struct Unused {}
 }

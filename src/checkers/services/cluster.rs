@@ -30,7 +30,10 @@ use crate::{
         custom::DecodedValue,
         named::{EventValue, NamedEvent},
     },
-    vocabulary::servers::{EXIT, FOREIGN_VALUE, FinalItems, FinalValues, NO_RECOVERY, text_of},
+    vocabulary::servers::{
+        EXIT, FOREIGN_VALUE, FinalItems, FinalValues, NO_RECOVERY, SERVERS_AGREE, Uncontacted,
+        Unused, text_of, without_numbers,
+    },
 };
 use final_state::{FinalState, Reading};
 use std::sync::Arc;
@@ -38,7 +41,6 @@ use std::sync::Arc;
 const NO_EXITS: &str = "no_exits";
 pub(crate) const RECOVERS: &str = "recovers";
 const WRITES_KEPT: &str = "writes_kept";
-const SERVERS_AGREE: &str = "servers_agree";
 const NO_PHANTOMS: &str = "no_phantoms";
 const SOURCE: &str = "Kingsbury, Jepsen's tests of sets";
 
@@ -48,7 +50,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     properties: &[
         PropertyInfo {
             name: NO_EXITS,
-            demands: "no server's process ends by itself, unless a fault of its disk explains that",
+            demands: "no server's program ends by itself, and none of its children dies of a fault signal or an abort, unless a fault of its disk explains that",
             exercised_by: "boots of servers",
             source: "Candea & Fox 2003, Crash-Only Software",
         },
@@ -67,13 +69,13 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
         PropertyInfo {
             name: SERVERS_AGREE,
             demands: "in the final check, all serving servers return the same items and values",
-            exercised_by: "servers that the final check reads",
+            exercised_by: "two or more servers that the driver contacts in the final check",
             source: SOURCE,
         },
         PropertyInfo {
             name: NO_PHANTOMS,
-            demands: "a server returns only what a client has written, nothing whose write has failed, and no item twice",
-            exercised_by: "final items and values",
+            demands: "every read returns only what a client has written to its key, nothing whose write has failed, and no item twice",
+            exercised_by: "reads, and final items and values",
             source: SOURCE,
         },
     ],
@@ -110,13 +112,10 @@ struct Cluster {
     foreign_value: Option<Witness>,
     /// With whether a permanent fault explains it.
     no_recovery: Option<(Witness, bool)>,
-}
-
-/// Keeps the words of a server's complaint that have no digit, since times, names and offsets vary.
-fn kind_of_exit(output: &str) -> String {
-    let words =
-        output.split_whitespace().filter(|word| !word.contains(|it: char| it.is_ascii_digit()));
-    words.collect::<Vec<_>>().join(" ")
+    /// The number of servers whose readings have come from others.
+    uncontacted: u64,
+    /// The first of them that no host has sent any bytes.
+    unused: Option<NodeId>,
 }
 
 fn is_explained(event: &NamedEvent) -> bool {
@@ -137,6 +136,8 @@ impl Cluster {
             exit: None,
             foreign_value: None,
             no_recovery: None,
+            uncontacted: 0,
+            unused: None,
         }
     }
 
@@ -150,6 +151,10 @@ impl Cluster {
         } else if let Some(FinalValues { keys, values }) = said.decode() {
             let content = keys.iter().copied().zip(values.iter().copied()).collect();
             self.state.registers.push(Reading { node, signal, content });
+        } else if let Some(Uncontacted {}) = said.decode() {
+            self.uncontacted += 1;
+        } else if let Some(Unused {}) = said.decode() {
+            self.unused.get_or_insert(node);
         } else if let Some(event) = NamedEvent::decode(&said) {
             self.read_event(node, signal, &event);
         }
@@ -166,7 +171,7 @@ impl Cluster {
                 }
                 let mut cited = self.last_starts.get(&node).cloned().unwrap_or_default();
                 cited.push(signal);
-                self.exit = Some((witness(message, &cited), kind_of_exit(&output)));
+                self.exit = Some((witness(message, &cited), without_numbers(&output)));
             }
             FOREIGN_VALUE if self.foreign_value.is_none() => {
                 let message = format!(
@@ -225,27 +230,37 @@ impl Cluster {
         result
     }
 
-    fn results(&self) -> Vec<CheckResult> {
+    fn agreement_result(&self) -> CheckResult {
+        let servers = self.state.server_count();
+        let contacted = servers.saturating_sub(self.uncontacted);
+        let note = pluralize(contacted, "server", "servers") + " contacted at the end";
+        let disagreement = self.state.find_disagreement(&self.catalog);
+        if let Some(node) = self.unused.filter(|_| disagreement.is_none() && 1 < servers) {
+            let reason = format!(
+                "{} serves clients, but has received nothing from any host: let the driver read from \
+                 the server that a line names, or leave its role out of `serving`",
+                self.catalog.node(node)
+            );
+            return CheckResult::new(SERVERS_AGREE, Verdict::Unknown(reason), 0, note);
+        }
+        check_result(SERVERS_AGREE, disagreement, if contacted < 2 { 0 } else { contacted }, note)
+    }
+
+    fn phantom_result(&self) -> CheckResult {
         let state = &self.state;
-        let servers = state.server_count();
         let entries = state.entry_count();
         let phantom = self.foreign_value.clone().or_else(|| state.find_phantom(&self.catalog));
+        let note = pluralize(entries, "item or value", "items and values") + " read";
+        check_result(NO_PHANTOMS, phantom, entries, note)
+    }
+
+    fn results(&self) -> Vec<CheckResult> {
         vec![
             self.exit_result(),
             self.recovery_result(),
             self.kept_result(),
-            check_result(
-                SERVERS_AGREE,
-                state.find_disagreement(&self.catalog),
-                servers,
-                pluralize(servers, "server", "servers") + " read at the end",
-            ),
-            check_result(
-                NO_PHANTOMS,
-                phantom,
-                entries,
-                pluralize(entries, "item or value", "items and values") + " read at the end",
-            ),
+            self.agreement_result(),
+            self.phantom_result(),
         ]
     }
 }

@@ -446,6 +446,9 @@ impl ScenarioRunner<'_> {
         let unnamed = exemptions.iter().filter(|exemption| !exemption.is_named);
         account.not_applicable = unnamed.map(NotApplicable::from).collect();
         account.add_results(&run.judgements);
+        if run.judgements.iter().all(|result| !matches!(result.verdict, Verdict::Violated(_))) {
+            account.add_unordered_reads(&self.file.plan);
+        }
         account
     }
 

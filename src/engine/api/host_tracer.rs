@@ -8,7 +8,7 @@
 //! A *host* is a server or the driver of a client, with a kernel of its own. A step is short, so that no
 //! thread runs past a segment or a fault.
 
-use super::prepared_folder::PreparedFolder;
+use super::{prepared_folder::PreparedFolder, tracer::Refusal};
 use crate::{base::time::Duration, engine::storage::disk::FileTree};
 use std::{
     net::{Ipv4Addr, SocketAddrV4},
@@ -90,6 +90,9 @@ pub(crate) struct HostReport {
     pub(crate) name: &'static str,
     pub(crate) segments: Vec<Segment>,
     pub(crate) lines: Vec<Line>,
+    pub(crate) crashes: Vec<ChildCrash>,
+    /// The refusals of this boot that may explain a failure, the latest last, if those have changed.
+    pub(crate) refusals: Option<Vec<Refusal>>,
     /// The existing files in its folder that it has opened for reading.
     pub(crate) opened_files: Vec<String>,
     /// The name of a file call whose stall is over. It takes effect in a later step.
@@ -129,6 +132,17 @@ pub(crate) struct WaitingCall {
 pub(crate) struct Line {
     pub(crate) text: String,
     pub(crate) is_error_output: bool,
+    /// The virtual id of the process that has ended it.
+    pub(crate) process: i32,
+}
+
+/// A process, other than the first, that has died of its own fault or abort.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ChildCrash {
+    /// The virtual id.
+    pub(crate) process: i32,
+    /// It completes "the server …".
+    pub(crate) how: String,
 }
 
 /// Tells a connection from all others of a run, as random sequence numbers would.

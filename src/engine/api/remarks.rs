@@ -1,7 +1,7 @@
 //! What a traced program has done that its verdict does not cover.
 //!
 //! ```text
-//!   each boot ──▶ refusals · files outside the folder · preemptions · unsent requests ──▶ warnings
+//!   each boot ──▶ refusals · files outside the folder · preemptions · unsent or unanswered requests ──▶ warnings
 //! ```
 
 use super::tracer::Refusal;
@@ -25,6 +25,9 @@ pub(crate) struct Remarks {
     pub(crate) has_preempted: bool,
     /// The lines `admin NAME` of the scenario, each with whether the program has got it.
     pub(crate) admin_requests: Table<String, bool>,
+    /// The kinds of the clients' requests. Each that was never answered has an error of the driver,
+    /// which completes "the driver …".
+    pub(crate) request_errors: Table<&'static str, Option<String>>,
     /// The paths that may be the executables, scripts and archives of a cluster's programs.
     pub(crate) programs: Set<PathBuf>,
 }
@@ -45,6 +48,11 @@ impl Remarks {
         self.programs.extend(other.programs.iter().cloned());
         for (line, is_sent) in &other.admin_requests {
             *self.admin_requests.entry_or_default(line.clone()) |= is_sent;
+        }
+        for (kind, error) in &other.request_errors {
+            // `None` is the least, and the order of the runs must not matter.
+            let known = self.request_errors.or_insert_with(*kind, || error.clone());
+            *known = known.take().min(error.clone());
         }
     }
 
@@ -80,6 +88,11 @@ impl Remarks {
         for (line, _) in self.admin_requests.iter().filter(|(_, is_sent)| !**is_sent) {
             warnings
                 .push(format!("no run has sent `{line}`, so it is untested: raise its `chance`"));
+        }
+        for (kind, error) in &self.request_errors {
+            warnings.extend(error.as_ref().map(|error| {
+                format!("no request of the kind `{kind}` was answered: the driver last {error}")
+            }));
         }
         warnings.iter().map(|warning| sanitize(warning)).collect()
     }

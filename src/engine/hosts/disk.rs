@@ -23,10 +23,12 @@ use std::collections::VecDeque;
 
 /// A random stall lets fewer file calls than this pass, so that it also falls within a series of them.
 const PASSING_CALLS_BOUND: u64 = 4;
-/// The downtime of a server that has exited because of damaged files.
+/// The downtime of a server that has exited because of damaged files, or for the first time after the
+/// faults have healed.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
-/// After so many such restarts, it stays stopped.
+/// After so many restarts with damaged files, it stays stopped.
 const RESTARTS_MAX: u32 = 3;
+const DOUBLINGS_MAX: u32 = 10;
 
 #[derive(Clone, Debug)]
 enum Queued {
@@ -46,6 +48,8 @@ pub(super) struct HostDisk {
     /// Whether one of them had had an effect at the latest boot. Until a boot, the page cache hides it.
     is_damaged: bool,
     restarts: u32,
+    /// The number of exits since the faults have healed, which no fault of the disk explains.
+    late_exits: u32,
 }
 
 impl Core {
@@ -194,8 +198,26 @@ impl<P: Protocol> Hosts<'_, P> {
         let disk = self.core.host_disk(node);
         if disk.restarts < RESTARTS_MAX {
             disk.restarts += 1;
-            self.core.exit_process(node, RESTART_DELAY, &format!("restarted, after it had {how}"));
-            self.core.runtime(node).last_crash_mode = CrashMode::KeepCache;
+            self.restart(node, RESTART_DELAY, how);
         }
+    }
+
+    /// Starts a node again when the faults heal, or after that with doubling delays.
+    pub(crate) fn restart_after_exit(&mut self, node: NodeId, how: &str) {
+        let now = self.now();
+        let downtime = match self.core.setup.heal_at.filter(|heal_at| now < *heal_at) {
+            Some(heal_at) => heal_at.saturating_since(now),
+            None => {
+                let disk = self.core.host_disk(node);
+                disk.late_exits += 1;
+                RESTART_DELAY * (1 << (disk.late_exits - 1).min(DOUBLINGS_MAX))
+            }
+        };
+        self.restart(node, downtime, how);
+    }
+
+    fn restart(&mut self, node: NodeId, downtime: Duration, how: &str) {
+        self.core.exit_process(node, downtime, &format!("restarted, after it had {how}"));
+        self.core.runtime(node).last_crash_mode = CrashMode::KeepCache;
     }
 }

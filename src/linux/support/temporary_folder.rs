@@ -30,6 +30,9 @@ const GUARD_SCRIPT: &str =
     r#"trap '' HUP INT TERM; cat >/dev/null; chmod -R u+rwx -- "$1"; rm -rf -- "$1""#;
 /// A folder in memory, which is used if it has this many free bytes.
 const MEMORY: (&str, u64) = ("/dev/shm", 2 << 30);
+/// With fewer free bytes, a write has probably failed.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+const FREE_BYTES_MIN: u64 = 256 << 10;
 const REMOVAL_TIME_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -97,6 +100,16 @@ impl TemporaryFolder {
         let (user, group) = self.account.unzip();
         std::os::unix::fs::chown(folder.data(), user, group)?;
         Ok(folder)
+    }
+
+    /// Returns the folder that has this one, if its file system has no room left.
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    pub(crate) fn parent_if_full(&self) -> Option<&Path> {
+        let space = rustix::fs::statvfs(&self.path).ok()?;
+        // A file system without a limit reports no blocks, or no inodes, at all.
+        let lacks_blocks = 0 < space.f_blocks && space.f_bavail * space.f_frsize < FREE_BYTES_MIN;
+        let lacks_inodes = 0 < space.f_files && space.f_favail == 0;
+        self.path.parent().filter(|_| lacks_blocks || lacks_inodes)
     }
 
     pub(crate) fn remove(&self) {

@@ -65,6 +65,8 @@ struct Host {
     powered_on_at: Option<Duration>,
     /// The refusals despite which it has accepted a connection.
     survived: Set<Refusal>,
+    /// The others of this boot, as they were last reported.
+    suspects: Vec<Refusal>,
     /// The executables of its processes, and the files that their arguments name.
     programs: Set<PathBuf>,
 }
@@ -93,6 +95,7 @@ impl ClusterTracer {
                 booted_at: Duration::ZERO,
                 powered_on_at: None,
                 survived: Set::new(),
+                suspects: Vec::new(),
                 programs: tracing.command.iter().map(PathBuf::from).collect(),
             });
         }
@@ -203,7 +206,7 @@ impl Host {
         self.tracer.files().outside.trusts_memory = true;
         let machine = self.tracer.machine();
         machine.slices = Some(Slices::new(!self.is_driver));
-        machine.output.begin_log();
+        machine.output.begin_log(self.is_driver);
         Ok(())
     }
 
@@ -256,23 +259,31 @@ impl Host {
         }
     }
 
-    /// Collects what the latest step has done. Only a step that `has_failed` lists refusals: those that
-    /// may be its cause.
+    /// Returns the refusals that may explain a failure, if those have changed.
+    fn take_suspects(&mut self) -> Option<Vec<Refusal>> {
+        let all = self.tracer.refusals.of_boot().iter().map(|(refusal, _)| refusal);
+        let suspects = all.filter(|refusal| !self.survived.contains(*refusal));
+        if suspects.clone().eq(&self.suspects) {
+            return None;
+        }
+        self.suspects = suspects.cloned().collect();
+        Some(self.suspects.clone())
+    }
+
+    /// Collects what the latest step has done.
     fn observe(&mut self, has_failed: bool) -> Observations {
         let name = self.name;
+        let refusals = self.take_suspects();
         let tcp = &mut self.sockets().tcp;
         let mut report = HostReport {
             name,
+            refusals,
             segments: tcp.take_outgoing(),
             expires_at: tcp.next_deadline().map(to_simulated),
             ..HostReport::default()
         };
         let private_files = self.tracer.private_files.take();
         let mut observations = Observations { private_files, ..Observations::default() };
-        if has_failed {
-            observations.refusals = self.tracer.refusals_of_boot();
-            observations.refusals.retain(|refusal| !self.survived.contains(refusal));
-        }
         if self.tracer.machine.is_some() {
             report.opened_files = self.tracer.files().folder.take_opened();
         }
@@ -282,6 +293,11 @@ impl Host {
             report.lines = machine.output.take_log(has_failed);
             report.stalled_call = machine.slices.as_mut().and_then(|it| it.stalled_call.take());
             report.waiting_calls = machine.slices.as_mut().and_then(|it| it.waiting.take_change());
+            report.crashes = machine
+                .slices
+                .as_mut()
+                .map(|it| std::mem::take(&mut it.crashes))
+                .unwrap_or_default();
             report.has_held_call = machine.kernel.scheduler.has_thread_in(Wait::Disk);
             let uptime = machine.next_turn_at().filter(|_| !has_failed);
             report.runs_at = uptime.map(|it| to_simulated(self.booted_at.saturating_add(it)));

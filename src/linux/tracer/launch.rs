@@ -24,7 +24,8 @@ use rustix::{
     process::{Resource, Rlimit, getrlimit, setrlimit},
 };
 use std::{
-    ffi::OsString,
+    ffi::{OsStr, OsString},
+    fs,
     io::{self, ErrorKind},
     os::{
         fd::{AsRawFd as _, RawFd},
@@ -112,6 +113,17 @@ pub(crate) fn find_program(word: &str) -> io::Result<PathBuf> {
     candidates.find(is_executable).ok_or(ErrorKind::NotFound.into())
 }
 
+/// Completes "the program …".
+fn explain_missing_interpreter(program: &OsStr) -> &'static str {
+    let script = find_program(&program.to_string_lossy()).and_then(fs::read).unwrap_or_default();
+    let first_line = script.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    if first_line.starts_with(b"#!") && first_line.ends_with(b"\r") {
+        return "cannot be started, because its lines end with CRLF, so Linux takes the carriage \
+                return for a part of its first line\nsave it with LF line ends, as `dos2unix` does";
+    }
+    "cannot be started, because its interpreter is missing\ncheck the path after `#!` in its first line"
+}
+
 /// `data` is the node's folder, as the program sees it.
 pub(super) fn start(invocation: &Invocation, data: &Path) -> Result<Launched, Halt> {
     let mut command = Command::new(&invocation.program);
@@ -135,7 +147,9 @@ pub(super) fn start(invocation: &Invocation, data: &Path) -> Result<Launched, Ha
     let exclusion = exclude_closes();
     let mut child = command.spawn().map_err(|error| match error.kind() {
         // The file itself was found when the scenario was loaded.
-        ErrorKind::NotFound => Halt::Misbehaved("cannot be started, because its interpreter is missing\ncheck the path after `#!` in its first line".to_owned()),
+        ErrorKind::NotFound => {
+            Halt::Misbehaved(explain_missing_interpreter(&invocation.program).to_owned())
+        }
         _ => error.into(),
     })?;
     let root = Pid::from_raw(child.id().cast_signed());

@@ -219,8 +219,7 @@ fn reserve(
 ) -> Result<(), Halt> {
     let flags = (PRIVATE_MAP | libc::MAP_NORESERVE) as u64;
     let arguments = [start, end - start, libc::PROT_NONE as u64, flags, u64::MAX, 0];
-    let action = "reserve addresses, which needs `ulimit -v unlimited`";
-    tracee.inject(group, action, libc::SYS_mmap, arguments).map(drop)
+    tracee.inject(group, "reserve addresses", libc::SYS_mmap, arguments).map(drop)
 }
 
 /// Returns the new auxiliary vector.

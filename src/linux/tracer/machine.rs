@@ -138,6 +138,8 @@ pub(super) struct Process {
     pub(super) heap_end: u64,
     /// Its `sigaction` for SIGSEGV, if it has set one.
     pub(super) fault_action: Option<Vec<u8>>,
+    /// The mask of the signals that other processes have sent it.
+    sent_signals: u64,
     /// Its POSIX timers, by their numbers.
     pub(super) timers: Table<i32, (ClockKind, Option<Notification>)>,
 }
@@ -150,6 +152,7 @@ impl Process {
             program: Program::default(),
             heap_end: HEAP.start,
             fault_action: None,
+            sent_signals: 0,
             timers: Table::new(),
         }
     }

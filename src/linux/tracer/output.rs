@@ -5,7 +5,7 @@
 //! ```
 
 use super::Halt;
-use crate::engine::api::host_tracer::Line;
+use crate::{engine::api::host_tracer::Line, linux::kernel::Id};
 use std::{
     fs, io,
     os::fd::{AsRawFd as _, OwnedFd},
@@ -17,6 +17,8 @@ use std::{
 pub(super) const OUTPUT_BYTES_MAX: usize = 32 << 20;
 /// The amount of a program's latest error output that is kept for messages.
 const ERROR_BYTES_MAX: usize = 2048;
+/// The limit on the memory of the lines that a host logs in one boot.
+const LOG_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stream {
@@ -33,11 +35,16 @@ pub(super) struct Output {
     new_error_bytes: usize,
     /// The whole lines of both streams, if the program is a host of a cluster.
     log: Option<Vec<Line>>,
+    /// Whether its standard output has a driver's answers, which do not count towards the limit.
+    has_answers: bool,
+    logged_bytes: usize,
+    /// The process that has last written.
+    writer: Id,
 }
 
-fn line_of(stream: Stream, bytes: &[u8]) -> Line {
+fn line_of(stream: Stream, bytes: &[u8], writer: Id) -> Line {
     let text = String::from_utf8_lossy(bytes).trim_end_matches(['\r', '\n']).to_owned();
-    Line { text, is_error_output: stream == Stream::Errors }
+    Line { text, is_error_output: stream == Stream::Errors, process: writer.0 }
 }
 
 impl Output {
@@ -46,7 +53,16 @@ impl Output {
             fs::read_link(format!("/proc/self/fd/{}", pipe.as_raw_fd())).map(|name| (pipe, name))
         };
         let pipes = [named(output.into())?, named(errors.into())?];
-        Ok(Self { pipes, printed: Vec::new(), errors: Vec::new(), new_error_bytes: 0, log: None })
+        Ok(Self {
+            pipes,
+            printed: Vec::new(),
+            errors: Vec::new(),
+            new_error_bytes: 0,
+            log: None,
+            has_answers: false,
+            logged_bytes: 0,
+            writer: Id(0),
+        })
     }
 
     /// Returns the stream that a descriptor with this name in `/proc` leads to.
@@ -55,13 +71,24 @@ impl Output {
         Some([Stream::Answers, Stream::Errors][index])
     }
 
-    pub(super) fn add(&mut self, stream: Stream, bytes: &[u8]) -> Result<(), Halt> {
+    pub(super) fn add(&mut self, stream: Stream, bytes: &[u8], writer: Id) -> Result<(), Halt> {
+        self.writer = writer;
         let text = if stream == Stream::Answers { &mut self.printed } else { &mut self.errors };
         if let Some(log) = &mut self.log {
             for part in bytes.split_inclusive(|byte| *byte == b'\n') {
                 text.extend(part);
                 if part.ends_with(b"\n") {
-                    log.push(line_of(stream, &std::mem::take(text)));
+                    // A driver's first line in a step may be its answer.
+                    let is_answer = self.has_answers && stream == Stream::Answers && log.is_empty();
+                    self.logged_bytes += if is_answer { 0 } else { size_of::<Line>() + text.len() };
+                    log.push(line_of(stream, &std::mem::take(text), writer));
+                }
+                if LOG_BYTES_MAX < self.logged_bytes {
+                    return Err(Halt::Unmodelled(format!(
+                        "the program has printed more than {} MiB in one boot: look for a loop that \
+                         prints, or let it log less",
+                        LOG_BYTES_MAX >> 20
+                    )));
                 }
             }
         } else {
@@ -79,7 +106,8 @@ impl Output {
     }
 
     /// Splits all further output into lines.
-    pub(super) fn begin_log(&mut self) {
+    pub(super) fn begin_log(&mut self, has_answers: bool) {
+        self.has_answers = has_answers;
         self.log = Some(Vec::new());
     }
 
@@ -90,7 +118,7 @@ impl Output {
             [(Stream::Answers, &mut self.printed), (Stream::Errors, &mut self.errors)]
         {
             if has_ended && !text.is_empty() {
-                lines.push(line_of(stream, &std::mem::take(text)));
+                lines.push(line_of(stream, &std::mem::take(text), self.writer));
             }
         }
         lines

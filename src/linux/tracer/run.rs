@@ -9,7 +9,7 @@ use super::{
     alarm::{Alarm, Ringing},
     files::Files,
     launch::Invocation,
-    machine::{Goal, Machine, Surroundings},
+    machine::{Goal, Machine, Surroundings, lives::ending},
     paths::is_temporary_folder,
     refusals::Refusals,
     shim,
@@ -36,7 +36,6 @@ use crate::{
         },
     },
 };
-use nix::{libc, sys::signal::Signal};
 use std::{io, sync::Arc, time::Duration};
 
 pub(super) struct RunTracer {
@@ -46,7 +45,7 @@ pub(super) struct RunTracer {
     workplace: Option<(Files, Alarm)>,
     tracing: Arc<Tracing>,
     volatile: Vec<String>,
-    refusals: Refusals,
+    pub(super) refusals: Refusals,
     remarks: Remarks,
     boots: u32,
     history: History,
@@ -374,6 +373,17 @@ impl RunTracer {
                 text => errors = format!("\n{ERROR_OUTPUT_HEADING}\n{text}"),
             }
         }
+        // The program has then got errors that no simulated fault explains.
+        let scratch = self.tracing.scratch.get().and_then(|scratch| scratch.as_ref().ok());
+        if let Some(folder) = scratch.and_then(TemporaryFolder::parent_if_full)
+            && !matches!(halt, Halt::Interrupted)
+        {
+            return Interruption::Misbehaved(format!(
+                "has run out of space in the temporary folder {}\nfree some space there, or name \
+                 another folder with `TMPDIR`",
+                folder.display()
+            ));
+        }
         let failure = match halt {
             Halt::Interrupted => std::panic::resume_unwind(Box::new(RunCancelled)),
             Halt::TimedOut => {
@@ -393,14 +403,4 @@ impl RunTracer {
         _ = self.tracing.host_failure.set(HostFailure::Start);
         Interruption::Misbehaved(format!("cannot be traced: {failure}"))
     }
-}
-
-/// Completes "the program …" for a status as `wait` encodes it.
-fn ending(status: libc::c_int) -> String {
-    if libc::WIFEXITED(status) {
-        return format!("exited with code {}", libc::WEXITSTATUS(status));
-    }
-    let number = libc::WTERMSIG(status);
-    Signal::try_from(number)
-        .map_or_else(|_| format!("died of signal {number}"), |name| format!("died of {name}"))
 }

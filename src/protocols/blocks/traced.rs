@@ -212,7 +212,8 @@ fn tape_of(run: &RunRecord) -> Option<&Arc<Tape>> {
 
 /// Compares what a program has done in two runs that have both ended.
 pub(crate) fn find_difference(one: &RunRecord, other: &RunRecord) -> Option<Difference> {
-    difference::between(tape_of(one)?, tape_of(other)?)
+    let [one, other] = [one, other].map(|run| run.tape.get::<FinishedTape>()?.get());
+    difference::between(one?, other?)
 }
 
 /// One run's use of the program. Dropping it ends the process.
@@ -383,6 +384,13 @@ impl TracedRun {
     /// Notes the result of a draw of `admin NAME`. A command that never sends it gets a warning.
     pub(crate) fn note_admin_draw(&mut self, line: String, is_sent: bool) {
         *self.remarks.admin_requests.entry_or_default(line) |= is_sent;
+    }
+
+    /// Notes the end of a client's request, with the driver's error unless it was answered.
+    pub(crate) fn note_reply(&mut self, kind: &'static str, error: Option<String>) {
+        if self.remarks.request_errors.get(kind) != Some(&None) {
+            self.remarks.request_errors.insert(kind, error);
+        }
     }
 
     /// Keeps the tape of this run for longer than those of passing ones.

@@ -7,7 +7,7 @@
 
 use super::{
     Servers,
-    drivers::{Driver, Phase},
+    drivers::{Driver, FIRST_CLIENT, Phase},
     environment,
     log_events::Pattern,
     processes::Host,
@@ -37,6 +37,8 @@ pub(super) struct Cluster {
     /// By the numbers of their parcels.
     pub(super) in_flight: BTreeMap<u32, Segment>,
     pub(super) segments_sent: u32,
+    /// It completes "the driver …".
+    pub(super) last_write_error: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,8 +50,6 @@ pub(super) enum Alarm {
     NextRequest,
     /// The end of the workload.
     FinalCheck,
-    /// The end of the time for the final check.
-    GiveUp,
     /// With its index in `admin_at`.
     Admin(u16),
 }
@@ -62,8 +62,7 @@ impl Alarm {
             Self::Patience(client) => (2, client.0),
             Self::NextRequest => (3, 0),
             Self::FinalCheck => (4, 0),
-            Self::GiveUp => (5, 0),
-            Self::Admin(index) => (6, index),
+            Self::Admin(index) => (5, index),
         };
         hosts.set_alarm(kind << 16 | u32::from(index), at);
     }
@@ -76,7 +75,6 @@ impl Alarm {
             2 => Self::Patience(ClientId(index)),
             3 => Self::NextRequest,
             4 => Self::FinalCheck,
-            5 => Self::GiveUp,
             _ => Self::Admin(index),
         }
     }
@@ -92,10 +90,11 @@ impl Cluster {
             hosts: specs.into_iter().map(Host::new).collect(),
             drivers: vec![Driver::default(); clients.into()],
             patterns: config.settings.patterns(),
-            phase: Phase::default(),
+            phase: Phase::Setup(hosts.catalog().serving.iter().map(|it| (*it, None)).collect()),
             admin_queue: VecDeque::new(),
             in_flight: BTreeMap::new(),
             segments_sent: 0,
+            last_write_error: None,
         }
     }
 
@@ -130,6 +129,7 @@ impl Cluster {
                 // A host that has forgotten the connection passes nothing to its program.
                 if !self.has_sent_reset_since(sent_before) {
                     self.note_segment(parcel, &segment, false, hosts);
+                    self.note_contact(parcel, &segment);
                 }
             }
             HostEvent::Lost(parcel) => {
@@ -170,6 +170,16 @@ impl Cluster {
         }
     }
 
+    /// Notes a segment that has reached its host.
+    fn note_contact(&mut self, parcel: Parcel, segment: &Segment) {
+        let (Ok(server), Body::Data(..)) = (self.owner(parcel.to), &segment.body) else { return };
+        self.host(parcel.to).has_received = true;
+        let is_from_checker = parcel.from == self.host_of(FIRST_CLIENT);
+        if let (Phase::FinalCheck(check), true) = (&mut self.phase, is_from_checker) {
+            check.note_contact(server);
+        }
+    }
+
     fn ring(&mut self, alarm: Alarm, hosts: &mut Hosts<'_>) {
         match alarm {
             Alarm::Threads(host) => self.run_threads(host, hosts),
@@ -180,7 +190,6 @@ impl Cluster {
             Alarm::Patience(client) => self.restart_silent_driver(client, hosts),
             Alarm::NextRequest => self.send_next_request(hosts),
             Alarm::FinalCheck => self.begin_final_check(hosts),
-            Alarm::GiveUp => self.end_final_check(hosts),
             Alarm::Admin(index) => self.begin_timed_admin(index, hosts),
         }
     }

@@ -1,7 +1,7 @@
 //! The work of the drivers: the setup, the clients' operations, and the requests of the final check.
 //!
 //! ```text
-//!   Setup ──▶ each serving server in turn, until it answers `ok` ──▶ Workload ──▶ FinalCheck ──▶ Over
+//!   Setup ──▶ the serving servers in turn, until each has answered `ok` ──▶ Workload ──▶ FinalCheck ──▶ Over
 //!   a request ──▶ one line ──▶ one answer, or silence until `patience` and a restart of the driver
 //! ```
 //!
@@ -13,7 +13,7 @@ use super::{
     cluster::{Alarm, Cluster, Hosts},
     final_check::FinalCheck,
     lines::{self, Reply},
-    processes::quoted,
+    processes::{Host, quoted},
 };
 use crate::{
     base::ids::ClientId,
@@ -25,26 +25,18 @@ use crate::{
     protocols::prelude::*,
     vocabulary::servers::FOREIGN_VALUE,
 };
+use std::collections::VecDeque;
 
 pub(super) const FIRST_CLIENT: ClientId = ClientId(0);
 /// The pause before a request outside the history is repeated.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) enum Phase {
-    Setup {
-        /// The number of serving servers that have answered `ok`.
-        ready: usize,
-        last_reply: Option<Reply>,
-    },
+    /// With the serving servers that have not answered `ok`, the next one first, and their last replies.
+    Setup(VecDeque<(NodeId, Option<Reply>)>),
     Workload,
-    FinalCheck(FinalCheck),
+    FinalCheck(Box<FinalCheck>),
     Over,
-}
-
-impl Default for Phase {
-    fn default() -> Self {
-        Self::Setup { ready: 0, last_reply: None }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +54,7 @@ pub(super) struct Driver {
 }
 
 impl Cluster {
-    fn host_of(&self, client: ClientId) -> Endpoint {
+    pub(super) fn host_of(&self, client: ClientId) -> Endpoint {
         Endpoint(self.server_count() as u16 + client.0)
     }
 
@@ -71,7 +63,7 @@ impl Cluster {
     }
 
     pub(super) fn is_setting_up(&self) -> bool {
-        matches!(self.phase, Phase::Setup { .. })
+        matches!(self.phase, Phase::Setup(_))
     }
 
     pub(super) fn start_drivers(&mut self, hosts: &mut Hosts<'_>) {
@@ -105,9 +97,9 @@ impl Cluster {
     }
 
     pub(super) fn send_next_request(&mut self, hosts: &mut Hosts<'_>) {
-        match self.phase {
-            Phase::Setup { ready, .. } => {
-                let server = hosts.catalog().serving[ready];
+        match &self.phase {
+            Phase::Setup(waiting) => {
+                let (server, _) = waiting[0];
                 self.send_request(FIRST_CLIENT, Task::Setup, (server, "setup"), hosts);
             }
             Phase::FinalCheck(_) => self.continue_final_check(hosts),
@@ -166,13 +158,18 @@ impl Cluster {
             let text = || format!("sent `{request}`, and its driver {}", reply.describe());
             hosts.trace_note(self.host_of(client), text);
         }
+        if matches!(reply, Reply::Ok(_)) {
+            self.host(self.host_of(client)).suspects.note_answer();
+        }
         match task {
             Task::Setup => self.end_setup_request(reply, hosts),
             Task::Operation(op) => {
                 if matches!(reply, Reply::Ok(_)) {
                     self.note_unfinished_calls(op, hosts);
+                    self.note_service(op, hosts);
                 }
                 end_operation(op, &reply, hosts);
+                self.note_reply(op, &reply, hosts);
                 self.draw_admin(op, hosts);
                 self.continue_client(client, hosts);
             }
@@ -194,17 +191,27 @@ impl Cluster {
         }
     }
 
+    /// Credits a successful operation to its server, and to those that no client addresses.
+    fn note_service(&mut self, op: OpId, hosts: &Hosts<'_>) {
+        for server in (0..self.server_count() as u16).map(NodeId) {
+            if server == hosts.operation(op).node || !hosts.catalog().serving.contains(&server) {
+                self.host(server.into()).suspects.note_service(hosts.now());
+            }
+        }
+    }
+
     fn end_setup_request(&mut self, reply: Reply, hosts: &mut Hosts<'_>) {
-        let Phase::Setup { ready, last_reply } = &mut self.phase else { return };
+        let Phase::Setup(waiting) = &mut self.phase else { return };
+        let (server, _) = waiting.pop_front().expect("the setup has a server");
         if !matches!(reply, Reply::Ok(_)) {
-            *last_reply = Some(reply);
+            waiting.push_back((server, Some(reply)));
             return Alarm::NextRequest.set(Some(hosts.now() + RETRY_PAUSE), hosts);
         }
-        *ready += 1;
-        if *ready < hosts.catalog().serving.len() {
+        if !waiting.is_empty() {
             return Alarm::NextRequest.set(Some(hosts.now()), hosts);
         }
         self.phase = Phase::Workload;
+        self.hosts.iter_mut().for_each(|host| host.tail.note_healthy_start());
         hosts.record(self.host_of(FIRST_CLIENT), || HostActivity::SetUp);
         for client in self.clients() {
             self.continue_client(client, hosts);
@@ -220,8 +227,9 @@ impl Cluster {
 
     /// Reports a setup that has lasted for the whole run.
     pub(super) fn give_up_setup(&mut self, hosts: &mut Hosts<'_>) {
-        let Phase::Setup { ready, last_reply } = &self.phase else { return };
-        let server = hosts.catalog().serving[*ready];
+        let Phase::Setup(waiting) = &self.phase else { return };
+        let first = waiting.iter().min_by_key(|(server, _)| *server);
+        let (server, last_reply) = first.cloned().expect("the setup has a server");
         let summary = format!(
             "`{} setup` had not succeeded when the run ended at {}: the driver {}",
             hosts.catalog().node(server),
@@ -242,9 +250,11 @@ impl Cluster {
                 "a server must listen on `SPLITBRAIN_ADDRESS`; if it only needs more time, raise `for` in `run`"
             }
         };
-        let of_server = self.host(server.into()).last_output();
-        let of_driver = self.host(self.host_of(FIRST_CLIENT)).last_output();
-        self.abort(&format!("{summary}\n{advice}{of_server}{of_driver}"))
+        let both =
+            [server.into(), self.host_of(FIRST_CLIENT)].map(|it| &self.hosts[usize::from(it.0)]);
+        let refusals = both.map(Host::last_refusal).concat();
+        let outputs = both.map(Host::last_output).concat();
+        self.abort(&format!("{summary}\n{advice}{refusals}{outputs}"))
     }
 }
 

@@ -1,12 +1,16 @@
 //! The end of every run: the servers must accept a new write, and are then read.
 //!
 //! ```text
-//!   a round:  write a marker ──▶ for each server: read until it has the marker ──▶ read all keys
-//!   the servers agree, and lack no item ──▶ the end        otherwise ──▶ another round, until time is up
+//!   a round:  write a marker, if one is due ──▶ find one that every server has ──▶ read all keys
+//!   the servers agree, and lack no item ──▶ the end        otherwise ──▶ another round, after a longer pause
 //! ```
 //!
-//! A server that has the marker has caught up, so what it lacks is lost. The rounds still go on, because
-//! a store without one order of writes may repair the rest later. The check `Cluster` judges the last one.
+//! A server that has a marker has caught up, so what it lacks is lost. Any accepted marker will do, so a
+//! replica may lag. Later ones are only written because a failover can lose the first, or a server may
+//! catch up only on a write. The rounds go on after a difference, because a store without one order of
+//! writes may repair it later. The check `Cluster` judges the last complete one.
+//!
+//! The last round begins at `recovers_within`. The reads of keys do not count towards that.
 
 use super::{
     cluster::{Alarm, Cluster, Hosts},
@@ -15,28 +19,36 @@ use super::{
 };
 use crate::{
     base::{order::Order as _, table::Set},
-    engine::{
-        events::operations::{HistoryEntry, OpOutcome},
-        observe::trace::host_notes::HostActivity,
-    },
+    engine::{events::operations::OpOutcome, observe::trace::host_notes::HostActivity},
     protocols::prelude::*,
-    vocabulary::servers::{FinalItems, FinalValues, NO_RECOVERY},
+    vocabulary::servers::{FinalItems, FinalValues, NO_RECOVERY, Uncontacted, Unused},
 };
 use std::collections::VecDeque;
 
-/// The key of the marker, and the start of its value.
+/// The start of each marker, which is an item, or a key and its value.
 const MARKER: &str = "final";
-/// After so many failed reads, a round starts again: the marker itself may have been lost.
-const FAILED_READS_MAX: u32 = 5;
+/// After so many failed reads in a row, a round ends.
+const FAILED_READS_MAX: u32 = 3;
 const ROUND_PAUSE_MAX: Duration = Duration::from_secs(4);
+/// The least time between two accepted markers. Later ones follow at doubling intervals.
+const MARKER_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
+/// A marker is identified by its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Request {
-    AddMarker,
-    SetMarker,
+    AddMarker(usize),
+    SetMarker(usize),
     List,
-    GetMarker,
+    GetMarker(usize),
     Get(u32),
+}
+
+/// What follows an answer.
+enum Next {
+    Request,
+    Retry,
+    Round,
+    End,
 }
 
 /// What one server has returned in a round.
@@ -56,28 +68,66 @@ pub(super) struct FinalCheck {
     keys: Set<u32>,
     acknowledged_items: Set<i64>,
 
-    /// The number of the current round, which its marker has.
-    round: usize,
-    requests: VecDeque<(NodeId, Request)>,
-    failed_reads: u32,
-    readings: Table<NodeId, Reading>,
+    began_at: Time,
+    /// The time at which the last round begins.
+    deadline: Time,
+    /// The number of the latest marker, whether or not its write has succeeded.
+    last_marker: usize,
+    accepted_markers: Vec<usize>,
+    next_marker_at: Time,
+    /// The servers to which the driver has sent bytes.
+    contacted: NodeSet,
+
+    round: Round,
     /// The readings of the latest round that was completed.
     completed: Option<Table<NodeId, Reading>>,
-    round_pause: Duration,
     /// The latest request that has failed, with its server.
     obstacle: Option<(NodeId, String)>,
 }
 
+#[derive(Default)]
+struct Round {
+    is_last: bool,
+    /// The number of servers that have yet to be tried for the marker.
+    writers_left: usize,
+    requests: VecDeque<(NodeId, Request)>,
+    /// The time at which the first of those was sent.
+    sent_at: Time,
+    failed_reads: u32,
+    /// The accepted markers that no server has lacked so far.
+    common_markers: Vec<usize>,
+    /// It has each server of the round.
+    readings: Table<NodeId, Reading>,
+}
+
+fn marker_text(number: usize) -> String {
+    format!("{MARKER}{number}")
+}
+
+impl Request {
+    fn line(self) -> String {
+        match self {
+            Self::AddMarker(number) => format!("add {}", marker_text(number)),
+            Self::SetMarker(number) => format!("set {0} {0}", marker_text(number)),
+            Self::List => "list".to_owned(),
+            Self::GetMarker(number) => format!("get {}", marker_text(number)),
+            Self::Get(key) => format!("get {}", lines::key_text(key)),
+        }
+    }
+}
+
 impl FinalCheck {
-    fn new(history: &[HistoryEntry], kinds: &[RequestKind]) -> Self {
+    fn new(hosts: &Hosts<'_>) -> Self {
+        let kinds = hosts.setup().workload.asks();
         let mut check = Self {
             has_items: kinds.contains(&RequestKind::Append),
             has_registers: kinds.is_empty()
                 || kinds.iter().any(|kind| *kind != RequestKind::Append),
-            round_pause: RETRY_PAUSE,
+            began_at: hosts.now(),
+            deadline: hosts.setup().end,
             ..Self::default()
         };
-        for entry in history {
+        for entry in hosts.history() {
             match (entry.operation, entry.ending) {
                 (Operation::Write { key, .. } | Operation::Cas { key, .. }, _) => {
                     check.keys.insert(key);
@@ -91,55 +141,123 @@ impl FinalCheck {
         check
     }
 
-    /// Each round writes through another of the servers.
-    fn begin_round(&mut self, servers: &[NodeId]) {
-        let writer = servers[self.round % servers.len()];
-        self.round += 1;
-        self.failed_reads = 0;
-        self.readings = servers.iter().map(|server| (*server, Reading::default())).collect();
-        self.requests.extend(self.has_items.then_some((writer, Request::AddMarker)));
-        self.requests.extend(self.has_registers.then_some((writer, Request::SetMarker)));
-        for &server in servers {
-            self.requests.extend(self.has_items.then_some((server, Request::List)));
-            self.requests.extend(self.has_registers.then_some((server, Request::GetMarker)));
-            self.requests.extend(self.keys.iter().map(|key| (server, Request::Get(*key))));
-        }
+    pub(super) fn note_contact(&mut self, server: NodeId) {
+        self.contacted = self.contacted.with(server);
     }
 
-    fn marker(&self) -> String {
-        format!("{MARKER}{}", self.round)
+    fn begin_round(&mut self, servers: &[NodeId], now: Time) {
+        self.round = Round {
+            is_last: self.deadline <= now,
+            writers_left: if self.next_marker_at <= now { servers.len() } else { 0 },
+            readings: servers.iter().map(|server| (*server, Reading::default())).collect(),
+            ..Round::default()
+        };
+        self.plan_requests();
+    }
+
+    /// Plans the write of a marker through the next server, or else the reads of the round.
+    fn plan_requests(&mut self) {
+        let Round { writers_left, requests, common_markers, readings, .. } = &mut self.round;
+        let servers: Vec<NodeId> = readings.keys().copied().collect();
+        requests.clear();
+        if 0 < *writers_left {
+            *writers_left -= 1;
+            let writer = servers[self.last_marker % servers.len()];
+            self.last_marker += 1;
+            requests
+                .extend(self.has_items.then_some((writer, Request::AddMarker(self.last_marker))));
+            requests.extend(
+                self.has_registers.then_some((writer, Request::SetMarker(self.last_marker))),
+            );
+            return;
+        }
+        common_markers.clone_from(&self.accepted_markers);
+        for &server in servers.iter().filter(|_| !common_markers.is_empty()) {
+            requests.extend(self.has_items.then_some((server, Request::List)));
+            let markers = common_markers.iter().filter(|_| self.has_registers);
+            requests.extend(markers.map(|number| (server, Request::GetMarker(*number))));
+        }
+        for &server in servers.iter().filter(|_| !common_markers.is_empty()) {
+            requests.extend(self.keys.iter().map(|key| (server, Request::Get(*key))));
+        }
     }
 
     fn is_marker(&self, text: &str) -> bool {
-        let round = text.strip_prefix(MARKER).and_then(|number| number.parse::<usize>().ok());
-        round.is_some_and(|round| round <= self.round)
+        let number = text.strip_prefix(MARKER).and_then(|number| number.parse::<usize>().ok());
+        number.is_some_and(|number| number <= self.last_marker)
     }
 
-    fn line(&self, request: Request) -> String {
-        match request {
-            Request::AddMarker => format!("add {}", self.marker()),
-            Request::SetMarker => format!("set {MARKER} {}", self.marker()),
-            Request::List => "list".to_owned(),
-            Request::GetMarker => format!("get {MARKER}"),
-            Request::Get(key) => format!("get {}", lines::key_text(key)),
+    /// Handles the reply to the first request of the round.
+    fn read_reply(&mut self, reply: &Reply, hosts: &mut Hosts<'_>) -> Next {
+        let (server, request) = self.round.requests[0];
+        let is_write = matches!(request, Request::AddMarker(_) | Request::SetMarker(_));
+        let Reply::Ok(text) = reply else {
+            self.note_obstacle(&format!("failed: the driver {}", reply.describe()), hosts);
+            if is_write {
+                self.plan_requests();
+                return if self.round.requests.is_empty() { Next::Round } else { Next::Request };
+            }
+            self.round.failed_reads += 1;
+            return if self.round.failed_reads < FAILED_READS_MAX {
+                Next::Retry
+            } else {
+                Next::Round
+            };
+        };
+        self.round.failed_reads = 0;
+        if is_write {
+            self.round.requests.pop_front();
+            if self.round.requests.is_empty() {
+                self.accept_marker(hosts.now());
+            }
+            return Next::Request;
         }
+
+        let awaited = marker_text(self.round.common_markers[0]);
+        self.store((server, request), text, hosts);
+        if self.round.common_markers.is_empty() {
+            let outcome = format!(
+                "lacked `{awaited}`, which the cluster had accepted: the driver {}",
+                reply.describe()
+            );
+            self.note_obstacle(&outcome, hosts);
+            return Next::Round;
+        }
+        self.round.requests.pop_front();
+        if !self.round.requests.is_empty() {
+            return Next::Request;
+        }
+        self.completed = Some(self.round.readings.clone());
+        if self.may_improve(hosts.catalog().nodes.len()) { Next::Round } else { Next::End }
     }
 
-    /// Stores what follows an `ok`. Returns `false` if the server lacks the marker.
-    fn accept(
-        &mut self,
-        (server, request): (NodeId, Request),
-        text: &str,
-        hosts: &mut Hosts<'_>,
-    ) -> bool {
-        let marker = self.marker();
-        let mut reading = self.readings.get(&server).cloned().unwrap_or_default();
+    fn note_obstacle(&mut self, outcome: &str, hosts: &Hosts<'_>) {
+        let (server, request) = self.round.requests[0];
+        let name = hosts.catalog().node(server);
+        self.obstacle = Some((server, format!("`{name} {}` {outcome}", request.line())));
+    }
+
+    fn accept_marker(&mut self, now: Time) {
+        self.accepted_markers.push(self.last_marker);
+        self.next_marker_at = now + now.saturating_since(self.began_at).max(MARKER_INTERVAL_MIN);
+        self.round.writers_left = 0;
+        self.plan_requests();
+    }
+
+    /// Stores what follows the `ok` of a read.
+    fn store(&mut self, (server, request): (NodeId, Request), text: &str, hosts: &mut Hosts<'_>) {
+        let words = text.split_whitespace();
+        let (markers, words): (Vec<&str>, Vec<&str>) = words.partition(|it| self.is_marker(it));
+        let Round { common_markers, readings, sent_at, .. } = &mut self.round;
+        let reading = readings.get_mut(&server).expect("the round has the server");
         match request {
-            Request::AddMarker | Request::SetMarker => return true,
-            Request::GetMarker => return text == marker,
-            Request::List if !text.split_whitespace().any(|item| item == marker) => return false,
+            Request::AddMarker(_) | Request::SetMarker(_) => unreachable!("it is a write"),
+            Request::GetMarker(read) => {
+                common_markers.retain(|number| *number != read || text == marker_text(read));
+            }
             Request::List => {
-                for word in text.split_whitespace().filter(|word| !self.is_marker(word)) {
+                common_markers.retain(|number| markers.contains(&marker_text(*number).as_str()));
+                for word in words.into_iter().filter(|_| !common_markers.is_empty()) {
                     match lines::parse_item(word) {
                         Some(item) => reading.items.push(item),
                         None => report_foreign_value(server, word, hosts),
@@ -153,27 +271,35 @@ impl FinalCheck {
                     report_foreign_value(server, text, hosts);
                 }
                 reading.values.push(value.unwrap_or(0));
+                let length = hosts.now().saturating_since(*sent_at);
+                self.deadline = self.deadline.checked_add(length).unwrap_or(Time::MAX);
             }
         }
-        self.readings.insert(server, reading);
-        true
     }
 
     /// Returns whether a further round could change the verdict on the one that is just complete.
     fn may_improve(&self, server_count: usize) -> bool {
-        let mut readings = self.readings.values();
+        let mut readings = self.round.readings.values();
         let first = readings.next().expect("a round has a server");
         let lacks = |item| first.items.binary_search(item).is_err();
         1 < server_count
             && (readings.any(|other| other != first) || self.acknowledged_items.iter().any(lacks))
     }
 
-    /// Returns the pause before the next round.
-    fn end_round(&mut self) -> Duration {
-        self.requests.clear();
-        let next = (self.round_pause * 2).min(ROUND_PAUSE_MAX);
-        std::mem::replace(&mut self.round_pause, next)
+    /// Returns the time of the next round, unless this one was the last.
+    fn end_round(&mut self, now: Time) -> Option<Time> {
+        self.round.requests.clear();
+        let waited = now.saturating_since(self.began_at).as_nanos();
+        let pause = Duration::from_nanos(waited / 4).clamp(RETRY_PAUSE, ROUND_PAUSE_MAX);
+        (!self.round.is_last).then(|| (now + pause).min(self.deadline))
     }
+}
+
+/// Sets an alarm of the final check, and lets the run last until the request that follows it has ended.
+fn continue_at(alarm: Alarm, at: Time, hosts: &mut Hosts<'_>) {
+    let patience = hosts.setup().patience;
+    hosts.extend_run(at.max(hosts.now()).checked_add(patience).unwrap_or(Time::MAX));
+    alarm.set(Some(at), hosts);
 }
 
 impl Cluster {
@@ -182,108 +308,109 @@ impl Cluster {
         if self.is_setting_up() {
             return self.give_up_setup(hosts);
         }
-        let end = hosts.setup().end;
-        Alarm::GiveUp.set(Some(end), hosts);
         self.admin_queue.clear();
         if self.drivers.iter().any(|driver| driver.task.is_some()) {
-            return Alarm::FinalCheck.set(Some(hosts.now() + RETRY_PAUSE), hosts);
+            return continue_at(Alarm::FinalCheck, hosts.now() + RETRY_PAUSE, hosts);
         }
         for client in self.clients() {
             hosts.take_client(client);
         }
-        self.phase =
-            Phase::FinalCheck(FinalCheck::new(hosts.history(), &hosts.setup().workload.asks()));
-        self.continue_final_check(hosts);
+        self.phase = Phase::FinalCheck(Box::new(FinalCheck::new(hosts)));
+        continue_at(Alarm::NextRequest, hosts.now(), hosts);
     }
 
-    /// Lists the serving servers that have a process. After the repair, only a permanent crash or a
-    /// damaged disk leaves one without.
-    fn running_servers(&self, hosts: &Hosts<'_>) -> Vec<NodeId> {
+    /// Lists the serving servers, without those that a permanent crash or a damaged disk has stopped.
+    fn expected_servers(&self, hosts: &Hosts<'_>) -> Vec<NodeId> {
         let serving = hosts.catalog().serving.iter().copied();
-        serving.filter(|server| self.hosts[usize::from(server.0)].is_running).collect()
+        serving.filter(|server| self.hosts[usize::from(server.0)].is_expected_to_run()).collect()
     }
 
     pub(super) fn continue_final_check(&mut self, hosts: &mut Hosts<'_>) {
-        let servers = self.running_servers(hosts);
+        let servers = self.expected_servers(hosts);
         let Phase::FinalCheck(check) = &mut self.phase else { return };
-        if check.requests.is_empty() {
+        if check.round.requests.is_empty() {
             if servers.is_empty() {
-                return Alarm::NextRequest.set(Some(hosts.now() + check.end_round()), hosts);
+                check.round.is_last = check.deadline <= hosts.now();
+                return self.proceed(Next::Round, hosts);
             }
-            check.begin_round(&servers);
+            check.begin_round(&servers, hosts.now());
         }
-        let (server, request) = check.requests[0];
-        let line = check.line(request);
-        self.send_request(FIRST_CLIENT, Task::FinalCheck, (server, &line), hosts);
+        let (server, request) = check.round.requests[0];
+        check.round.sent_at = hosts.now();
+        self.send_request(FIRST_CLIENT, Task::FinalCheck, (server, &request.line()), hosts);
     }
 
     pub(super) fn read_final_answer(&mut self, reply: &Reply, hosts: &mut Hosts<'_>) {
-        let server_count = self.server_count();
         let Phase::FinalCheck(check) = &mut self.phase else { return };
-        let (server, request) = check.requests[0];
-        let mut pause = Duration::ZERO;
-        if matches!(reply, Reply::Ok(text) if check.accept((server, request), text, hosts)) {
-            check.requests.pop_front();
-            if check.requests.is_empty() {
-                check.completed = Some(check.readings.clone());
-                if !check.may_improve(server_count) {
-                    return self.end_final_check(hosts);
-                }
-                pause = check.end_round();
-            }
-        } else {
-            let outcome = match reply {
-                Reply::Ok(_) => format!(
-                    "lacked `{}`, which the cluster had just accepted: the driver {}",
-                    check.marker(),
-                    reply.describe()
-                ),
-                _ => format!("failed: the driver {}", reply.describe()),
-            };
-            let name = hosts.catalog().node(server);
-            check.obstacle = Some((server, format!("`{name} {}` {outcome}", check.line(request))));
-            check.failed_reads += 1;
-            pause = match request {
-                Request::AddMarker | Request::SetMarker => {
-                    check.requests.clear();
-                    RETRY_PAUSE
-                }
-                _ if check.failed_reads < FAILED_READS_MAX => RETRY_PAUSE,
-                _ => check.end_round(),
-            };
+        let next = check.read_reply(reply, hosts);
+        self.proceed(next, hosts);
+    }
+
+    fn proceed(&mut self, next: Next, hosts: &mut Hosts<'_>) {
+        let Phase::FinalCheck(check) = &mut self.phase else { return };
+        let at = match next {
+            Next::Request => Some(hosts.now()),
+            Next::Retry => Some(hosts.now() + RETRY_PAUSE),
+            Next::Round => check.end_round(hosts.now()),
+            Next::End => None,
+        };
+        match at {
+            Some(at) => continue_at(Alarm::NextRequest, at, hosts),
+            None => self.end_final_check(hosts),
         }
-        Alarm::NextRequest.set(Some(hosts.now() + pause), hosts);
     }
 
     /// Reports the last complete round, or that there was none, and ends the run.
-    pub(super) fn end_final_check(&mut self, hosts: &mut Hosts<'_>) {
+    fn end_final_check(&mut self, hosts: &mut Hosts<'_>) {
         let Phase::FinalCheck(check) = std::mem::replace(&mut self.phase, Phase::Over) else {
-            let reason = "the clients' last requests have used up `recovers_within`: raise it";
-            return self.stop_without_verdict(reason, hosts);
+            unreachable!("only a round ends the check")
         };
-        if check.completed.is_none() {
-            self.report_no_recovery(check.obstacle, hosts);
+        match &check.completed {
+            None => self.report_no_recovery(check.obstacle, hosts),
+            Some(readings) => {
+                for (server, reading) in readings {
+                    self.report_reading(&check, (*server, reading), hosts);
+                }
+                if let Some(reason) = self.describe_stopped_writes(hosts) {
+                    self.stop_without_verdict(&reason, hosts);
+                }
+            }
         }
         self.warn_of_unread_servers(hosts);
-        for (server, reading) in check.completed.into_iter().flatten() {
-            let items = FinalItems { items: reading.items.into_iter().collect() };
-            let keys = check.keys.iter().copied().collect();
-            let values = FinalValues { keys, values: reading.values.into_iter().collect() };
-            hosts.note(server, "is read by the final check", |facts| {
-                if check.has_items {
-                    facts.emit_custom(&items);
-                }
-                if check.has_registers {
-                    facts.emit_custom(&values);
-                }
-            });
-        }
         self.end_run(hosts);
     }
 
+    fn report_reading(
+        &self,
+        check: &FinalCheck,
+        (server, reading): (NodeId, &Reading),
+        hosts: &mut Hosts<'_>,
+    ) {
+        let items = FinalItems { items: reading.items.iter().copied().collect() };
+        let keys = check.keys.iter().copied().collect();
+        let values = FinalValues { keys, values: reading.values.iter().copied().collect() };
+        hosts.note(server, "is read by the final check", |facts| {
+            if check.has_items {
+                facts.emit_custom(&items);
+            }
+            if check.has_registers {
+                facts.emit_custom(&values);
+            }
+        });
+        if !check.contacted.contains(server) {
+            let has_received = self.hosts[usize::from(server.0)].has_received;
+            hosts.note(server, "has got nothing from the driver of the final check", |facts| {
+                facts.emit_custom(&Uncontacted {});
+                if !has_received {
+                    facts.emit_custom(&Unused {});
+                }
+            });
+        }
+    }
+
     fn warn_of_unread_servers(&self, hosts: &Hosts<'_>) {
-        let running = self.running_servers(hosts);
-        for server in hosts.catalog().serving.iter().filter(|server| !running.contains(server)) {
+        let expected = self.expected_servers(hosts);
+        for server in hosts.catalog().serving.iter().filter(|server| !expected.contains(server)) {
             let name = hosts.catalog().node(*server);
             self.run.warn(&format!(
                 "a run has ended with {name} down, after a permanent crash or a fault of its disk, so \
@@ -293,10 +420,15 @@ impl Cluster {
     }
 
     fn report_no_recovery(&mut self, obstacle: Option<(NodeId, String)>, hosts: &mut Hosts<'_>) {
-        let mut nodes = (0..self.server_count() as u16).map(NodeId);
-        let explained =
-            nodes.any(|node| !self.host(node.into()).is_running || hosts.has_damaged_disk(node));
         let (server, reason) = obstacle.unwrap_or((NodeId(0), "no serving server runs".to_owned()));
+        if let Some(refusal) = self.hosts.iter().find_map(|host| host.suspects.latest()) {
+            let reason = format!("{refusal}, and then the cluster has not recovered: {reason}");
+            return self.stop_without_verdict(&reason, hosts);
+        }
+        let mut nodes = (0..self.server_count() as u16).map(NodeId);
+        let explained = nodes.any(|node| {
+            !self.host(node.into()).is_expected_to_run() || hosts.has_damaged_disk(node)
+        });
         let fields = [("reason", reason.into()), ("explained", explained.into())];
         hosts.note(server, "fails the final check", |facts| facts.emit_event(NO_RECOVERY, &fields));
         let output = self.host(server.into()).tail.excerpt_of_outage();

@@ -5,7 +5,8 @@
 //!   an exit ──▶ before `setup` has succeeded ──▶ an error of the command
 //!           ├─▶ after a fault of its disk ─────▶ a restart
 //!           ├─▶ after a refused call ──────────▶ inconclusive
-//!           └─▶ otherwise ─────────────────────▶ a violation, and the end of the run
+//!           └─▶ otherwise ─────────────────────▶ a violation, and a restart when the faults heal
+//!   the crash of a child ──▶ the same verdicts, and the server goes on
 //! ```
 
 use super::{
@@ -13,7 +14,9 @@ use super::{
     cluster::{Alarm, Cluster, Hosts},
     drivers::Phase,
     evidence::Evidence,
+    log_limit::{Admission, LINES_PER_RUN_MAX, LINES_PER_SECOND_MAX, LogLimit},
     output_tail::OutputTail,
+    suspects::Suspects,
 };
 use crate::{
     base::{
@@ -28,13 +31,10 @@ use crate::{
         hosts::Parcel,
         network::Endpoint,
         observe::trace::host_notes::HostActivity,
-        sim::limits::MemoryLimit,
+        sim::{cancel::RunCancelled, limits::MemoryLimit},
         storage::disk::FileTree,
     },
-    protocols::{
-        blocks::{program::fail_seed, traced::TracedRun},
-        prelude::*,
-    },
+    protocols::{blocks::traced::TracedRun, prelude::*},
     vocabulary::servers::EXIT,
 };
 
@@ -45,17 +45,25 @@ const TRACED_MAX: usize = 2_000;
 /// A boot takes up to this long. Servers that start at one instant would seed their timeouts alike.
 const BOOT_NANOS_BOUND: u64 = 10_000_000;
 
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the host")]
 pub(super) struct Host {
     spec: HostSpec,
     /// The incarnation of its node that it has last booted.
     incarnation: Option<u16>,
     /// Whether the engine's latest crash of its node has been carried out.
     is_stopped: bool,
-    pub(super) is_running: bool,
+    is_running: bool,
+    /// Whether its program has ended by itself, and has not been started again.
+    has_exited: bool,
+    has_hung: bool,
+    /// Whether any host has sent it bytes.
+    pub(super) has_received: bool,
     /// No thread runs before this time.
     ready_at: Time,
     unfinished_syncs: u32,
     pub(super) tail: OutputTail,
+    log_limit: LogLimit,
+    pub(super) suspects: Suspects,
     pub(super) evidence: Evidence,
 }
 
@@ -66,11 +74,27 @@ impl Host {
             incarnation: None,
             is_stopped: true,
             is_running: false,
+            has_exited: false,
+            has_hung: false,
+            has_received: false,
             ready_at: Time::ZERO,
             unfinished_syncs: 0,
             tail: OutputTail::default(),
+            log_limit: LogLimit::default(),
+            suspects: Suspects::default(),
             evidence: Evidence::default(),
         }
+    }
+
+    /// Returns `false` if a fault keeps it down.
+    pub(super) fn is_expected_to_run(&self) -> bool {
+        self.is_running || self.has_exited
+    }
+
+    /// Returns the refusal that may explain its failure, as a further line of an error.
+    pub(super) fn last_refusal(&self) -> String {
+        let describe = |refusal| format!("\nin {}, {refusal}", self.describe());
+        self.suspects.latest().map(describe).map(|text| sanitize_lines(&text)).unwrap_or_default()
     }
 
     /// Returns its last lines, as further lines of an error.
@@ -135,7 +159,8 @@ impl Cluster {
         let state = self.host(host);
         state.is_running = true;
         state.ready_at = hosts.now() + Duration::from_nanos(nanos);
-        state.tail = OutputTail::default();
+        state.has_exited = false;
+        state.tail.begin_boot();
         self.step(host, HostAction::Boot { files, draw }, hosts);
     }
 
@@ -198,8 +223,11 @@ impl Cluster {
         });
 
         self.set_alarms(host, &report, hosts);
-        let HostReport { segments, lines, stalled_call, waiting_calls, opened_files, .. } = report;
-        if let Some(calls) = waiting_calls {
+        let HostReport { segments, lines, crashes, stalled_call, opened_files, .. } = report;
+        if let Some(refusals) = report.refusals {
+            self.host(host).suspects.update(refusals, hosts.now());
+        }
+        if let Some(calls) = report.waiting_calls {
             self.host(host).evidence.note_waiting_calls(calls);
         }
         if let Some(node) = node {
@@ -211,6 +239,11 @@ impl Cluster {
         }
         for line in lines {
             self.read_line(host, &line, interruption.is_some(), hosts);
+        }
+        for crash in crashes {
+            if let Some(node) = node.filter(|node| !hosts.node_state(*node).is_down) {
+                self.report_exit(node, &crash.how, Some(crash.process), hosts);
+            }
         }
         if let Some(node) = node.filter(|node| !hosts.node_state(*node).is_down)
             && stalled_call.is_some()
@@ -262,9 +295,8 @@ impl Cluster {
         if line.text.trim().is_empty() {
             return;
         }
-        self.host(host).tail.push(hosts.now(), &line.text, start_of(&line.text, QUOTED_MAX));
-        hosts.trace_note(host, || format!("prints: {}", start_of(&line.text, TRACED_MAX)));
-        hosts.record(host, || HostActivity::Printed(start_of(&line.text, TRACED_MAX)));
+        self.host(host).tail.push(hosts.now(), line, start_of(&line.text, QUOTED_MAX));
+        self.log_line(host, &line.text, hosts);
 
         let Ok(node) = owner else { return };
         for (step, pattern) in (STEPS.len() as u16..).zip(&self.patterns) {
@@ -279,6 +311,23 @@ impl Cluster {
         }
     }
 
+    fn log_line(&mut self, host: Endpoint, line: &str, hosts: &mut Hosts<'_>) {
+        let text = match self.host(host).log_limit.admit(hosts.now()) {
+            Admission::Kept => line,
+            Admission::Cut => return,
+            Admission::FirstCut => {
+                let subject = self.host(host).describe();
+                self.run.warn(&format!(
+                    "{subject} has printed more than {LINES_PER_SECOND_MAX} lines in a second or \
+                     {LINES_PER_RUN_MAX} in a run, so the log lacks some; events still see all"
+                ));
+                "[further lines are cut]"
+            }
+        };
+        hosts.trace_note(host, || format!("prints: {}", start_of(text, TRACED_MAX)));
+        hosts.record(host, || HostActivity::Printed(start_of(text, TRACED_MAX)));
+    }
+
     fn handle_interruption(
         &mut self,
         host: Endpoint,
@@ -286,6 +335,7 @@ impl Cluster {
         hosts: &mut Hosts<'_>,
     ) {
         let subject = self.host(host).describe();
+        let is_hung = matches!(interruption, Interruption::Hung(_));
         let how = match interruption {
             Interruption::Unmodelled(reason) => {
                 return self.stop_without_verdict(&format!("in {subject}, {reason}"), hosts);
@@ -299,46 +349,51 @@ impl Cluster {
                     .to_owned()
             }
         };
-        let refusal = self.run.suspect_refusal().map(|refusal| sanitize(&refusal.to_string()));
         let node = match self.owner(host) {
             Ok(node) if !self.is_setting_up() || hosts.has_injected_fault() => node,
-            owner => self.abort_after_exit(host, &how, owner.is_ok(), refusal),
+            owner => self.abort_after_exit(host, &how, owner.is_ok()),
         };
 
         self.stop(host, false, hosts);
         if hosts.node_state(node).is_down {
             return;
         }
-        let explained = hosts.has_disk_fault(node);
-        if let Some(refusal) = refusal.filter(|_| !explained) {
-            return self
-                .stop_without_verdict(&format!("{refusal}, and then {subject} {how}"), hosts);
+        self.report_exit(node, &how, None, hosts);
+        if hosts.has_disk_fault(node) {
+            return hosts.restart_after_disk_fault(node, &how);
         }
-        let output = self.host(host).tail.reason_of_exit(hosts.now());
+        let state = self.host(host);
+        state.has_exited = true;
+        // Each hang takes the whole timeout, so a server gets one further attempt.
+        if !(is_hung && std::mem::replace(&mut state.has_hung, true)) {
+            hosts.restart_after_exit(node, &how);
+        }
+    }
+
+    /// Tells the checks that a server's program, or the child with this id, has ended by itself.
+    fn report_exit(&mut self, node: NodeId, how: &str, child: Option<i32>, hosts: &mut Hosts<'_>) {
+        let state = self.host(node.into());
+        let explained = hosts.has_disk_fault(node);
+        if let Some(refusal) = state.suspects.latest().filter(|_| !explained) {
+            let reason = format!("{refusal}, and then {} {how}", state.describe());
+            return self.stop_without_verdict(&reason, hosts);
+        }
+        let how = sanitize(how);
+        let reason = state.tail.reason_of_exit(hosts.now(), child);
         let fields = [
             ("how", how.clone().into()),
-            ("output", output.into()),
+            ("output", reason.line.into()),
             ("explained", explained.into()),
         ];
         hosts.note(node, &how, |facts| facts.emit_event(EXIT, &fields));
-        let output = self.host(host).tail.excerpt_of_exit(hosts.now());
-        hosts.record(host, || HostActivity::Failed { output });
-        if explained {
-            hosts.restart_after_disk_fault(node, &how);
-        } else {
+        hosts.record(node.into(), || HostActivity::Failed { output: reason.excerpt });
+        if !explained {
             self.run.mark_failed();
-            self.end_run(hosts);
         }
     }
 
     /// Reports the exit of a driver, or of a server that has never served.
-    fn abort_after_exit(
-        &mut self,
-        host: Endpoint,
-        how: &str,
-        is_server: bool,
-        refusal: Option<String>,
-    ) -> ! {
+    fn abort_after_exit(&mut self, host: Endpoint, how: &str, is_server: bool) -> ! {
         let state = self.host(host);
         let (occasion, advice) = match is_server {
             true => (
@@ -347,8 +402,7 @@ impl Cluster {
             ),
             false => ("", "a driver must catch its errors, and answer them with `fail` or `err`"),
         };
-        let refusal =
-            refusal.map(|refusal| format!("\nbefore that, {refusal}")).unwrap_or_default();
+        let refusal = state.last_refusal();
         let message = format!(
             "{} {how}{occasion}\n{advice}{refusal}{}",
             state.describe(),
@@ -360,7 +414,8 @@ impl Cluster {
     /// Stops the whole command, because every seed would repeat the mistake.
     pub(super) fn abort(&self, message: &str) -> ! {
         self.run.reject_program(message.to_owned());
-        fail_seed(message)
+        // The seed has not failed, so it has no result.
+        std::panic::resume_unwind(Box::new(RunCancelled))
     }
 
     pub(super) fn stop_without_verdict(&mut self, reason: &str, hosts: &mut Hosts<'_>) {
@@ -379,10 +434,15 @@ impl Cluster {
         for host in 0..self.server_count() {
             let step = HostStep { host, clocks, action: HostAction::Stop { has_lost_power: true } };
             let no_disk = &mut |_: &_| unreachable!("a host without power makes no call");
-            if let (_, Some(Interruption::Unmodelled(reason))) =
-                self.run.perform_on_host(step, no_disk)
-            {
-                return Some(sanitize(&format!("in {}, {reason}", self.hosts[host].describe())));
+            let subject = self.hosts[host].describe();
+            match self.run.perform_on_host(step, no_disk).1 {
+                Some(Interruption::Unmodelled(reason)) => {
+                    return Some(sanitize(&format!("in {subject}, {reason}")));
+                }
+                Some(Interruption::Misbehaved(reason)) => {
+                    self.abort(&format!("{subject} {}", sanitize_lines(&reason)))
+                }
+                _ => {}
             }
         }
         None

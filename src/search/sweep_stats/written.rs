@@ -1,7 +1,7 @@
 //! The statistics as shards and JSON have them: in two tables, with names that no property can have.
 //!
 //! ```text
-//!   properties   (discarded) · (successful requests) · (event) NAME
+//!   properties   (discarded) · (successful requests) · (answered) KIND · (event) NAME
 //!   rules        ID:whole · ID:(discarded)
 //! ```
 
@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 const DISCARDED: &str = "(discarded)";
 const SUCCESSES: &str = "(successful requests)";
+const ANSWERS_PREFIX: &str = "(answered) ";
 const EVENT_PREFIX: &str = "(event) ";
 const WHOLE_SUFFIX: &str = ":whole";
 const DISCARDED_SUFFIX: &str = ":(discarded)";
@@ -45,6 +46,9 @@ impl From<SweepStats> for Stats {
         if let Some(successes) = stats.successes {
             add(SUCCESSES.to_owned(), successes);
         }
+        for (kind, counts) in stats.answers {
+            add(format!("{ANSWERS_PREFIX}{kind}"), counts);
+        }
         for (event, counts) in stats.log_events {
             add(format!("{EVENT_PREFIX}{event}"), counts);
         }
@@ -66,6 +70,8 @@ impl From<Stats> for SweepStats {
                 stats.discarded = occurrences.seeds;
             } else if name == SUCCESSES {
                 stats.successes = Some(occurrences);
+            } else if let Some(kind) = name.strip_prefix(ANSWERS_PREFIX) {
+                stats.answers.insert(kind.to_owned(), occurrences);
             } else if let Some(event) = name.strip_prefix(EVENT_PREFIX) {
                 stats.log_events.insert(event.to_owned(), occurrences);
             } else {

@@ -75,7 +75,7 @@ fn a_kill_closes_connections_and_a_power_failure_leaves_them_silent() {
     let screen = with("silent", "Keep").run(1, &[]);
     assert_contains(
         &screen,
-        &["recovers: the cluster had not recovered by 12s", "`store2 list` lacked `final"],
+        &["recovers: the cluster had not recovered by 12.", "`store2 list` lacked `final"],
     );
 }
 
@@ -128,7 +128,7 @@ fn an_exit_after_a_fault_of_the_disk_is_a_restart_and_any_other_is_a_violation()
     );
     let cluster = Cluster::new("torn", (1, "strict_log"), ITEMS, &power);
     let sweep = cluster.sweep(1, &["-n20", "--max-failures=1"]);
-    assert_eq!(violated(&sweep), ["no_exits"]);
+    assert_eq!(violated(&sweep), ["no_exits", "recovers"]);
     let sentence = sweep["failures"][0]["sentence"].as_str().unwrap();
     assert_contains(
         sentence,

@@ -52,7 +52,7 @@ fn a_failing_sweep_writes_junit_and_artifacts() {
 fn a_seed_without_a_successful_write_is_discarded_and_the_others_decide() {
     let outage =
         r#"(id: "f", when: After(event: Request, nth: 1), do: Crash(node: Any, down: "1ms..2s"))"#;
-    let requests = r#"Requests([(at: "200ms", ask: Read(key: 0)), (at: "1200ms", ask: Write(key: 0, value: 1))])"#;
+    let requests = r#"Requests([(at: "200ms", ask: Write(key: 1, value: 2)), (at: "1200ms", ask: Write(key: 0, value: 1))])"#;
     let sweep = Cluster::new("discarded", (1, "none"), requests, outage).sweep(0, &["-n12"]);
     let discarded = sweep["discarded"].as_u64().unwrap();
     assert!((1..12).contains(&discarded), "{sweep}");

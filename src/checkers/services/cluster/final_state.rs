@@ -1,4 +1,4 @@
-//! Compares what each server has returned in the final check with the clients' writes.
+//! Compares what the servers have returned, in the final check and before it, with the clients' writes.
 //!
 //! ```text
 //!   the writes, each ok, failed or unknown  +  each server's items and values ──▶ loss · disagreement · phantom
@@ -49,9 +49,17 @@ impl Write {
     }
 }
 
+struct Read {
+    key: u32,
+    invoked: Signal,
+    /// With its value.
+    answered: Option<(Signal, i64)>,
+}
+
 #[derive(Default)]
 pub(super) struct FinalState {
     writes: BTreeMap<OpId, Write>,
+    reads: BTreeMap<OpId, Read>,
     /// The items of each are in ascending order.
     pub(super) listings: Vec<Reading<Vec<i64>>>,
     pub(super) registers: Vec<Reading<Table<u32, i64>>>,
@@ -67,6 +75,9 @@ fn count_of(items: &[i64], item: i64) -> usize {
 impl FinalState {
     pub(super) fn on_signal(&mut self, signal: &Signal) {
         match signal.what {
+            SignalKind::Invoked(op, _, Operation::Read { key }) => {
+                self.reads.insert(op, Read { key, invoked: *signal, answered: None });
+            }
             SignalKind::Invoked(op, _, operation) => {
                 let (key, value) = match operation {
                     Operation::Append { value, .. } => (None, value),
@@ -81,6 +92,10 @@ impl FinalState {
                 if let Some(write) = self.writes.get_mut(&op) {
                     write.ended = Some((*signal, outcome));
                 }
+                if let (Some(read), OpOutcome::Ok(Some(value))) = (self.reads.get_mut(&op), outcome)
+                {
+                    read.answered = Some((*signal, value));
+                }
             }
             _ => {}
         }
@@ -92,8 +107,9 @@ impl FinalState {
 
     pub(super) fn entry_count(&self) -> u64 {
         let items = self.listings.iter().map(|reading| reading.content.len());
-        items.chain(self.registers.iter().map(|reading| reading.content.len())).sum::<usize>()
-            as u64
+        let values = self.registers.iter().map(|reading| reading.content.len());
+        let reads = self.reads.values().filter(|read| read.answered.is_some()).count();
+        (items.chain(values).sum::<usize>() + reads) as u64
     }
 
     pub(super) fn acknowledged_count(&self) -> u64 {
@@ -224,8 +240,27 @@ impl FinalState {
                 }
             }
         }
-        None
+        self.reads.values().find_map(|read| phantom_of_read(read, &index))
     }
+}
+
+/// Returns a witness if no write that has begun before the answer of a read explains its value.
+fn phantom_of_read(read: &Read, index: &WriteIndex<'_>) -> Option<Witness> {
+    let (answer, value) = read.answered.filter(|(_, value)| *value != ABSENT)?;
+    let writes = index.get(&(Some(read.key), value)).map_or(&[][..], Vec::as_slice);
+    let earlier = &writes[..writes.partition_point(|write| write.invoked.event < answer.event)];
+    if earlier.iter().any(|write| !write.has_failed()) {
+        return None;
+    }
+    let subject = format!("a read of key {} returned {value} at {}", read.key, answer.at);
+    let mut cited = vec![read.invoked, answer];
+    let Some(write) = earlier.first() else {
+        return Some(witness(format!("{subject}, which no client had written there"), &cited));
+    };
+    cited.push(write.invoked);
+    cited.extend(write.ended.map(|(signal, _)| signal));
+    cited.order_by_key(|signal| signal.event);
+    Some(witness(format!("{subject}, although its write has failed"), &cited))
 }
 
 /// Returns a witness if the writes of a value do not explain that a server has it `count` times.

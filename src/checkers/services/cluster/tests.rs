@@ -71,6 +71,18 @@ fn a_listed_item_needs_an_addition_that_has_not_failed() {
 }
 
 #[test]
+fn every_read_needs_an_earlier_write_of_its_key_that_has_not_failed() {
+    let [begin, end] = registers::write(1, 0, 1);
+    let read = registers::read(2, 1, 1);
+    legal(NO_PHANTOMS, &[&[begin][..], &read, &[end]].concat());
+    illegal(NO_PHANTOMS, &[&read[..], &[begin, end]].concat());
+    let failure = SignalKind::Ended(OpId(1), OpOutcome::NotDone);
+    illegal(NO_PHANTOMS, &[&[begin][..], &read, &[failure]].concat());
+    let elsewhere = registers::invoke(1, 0, Operation::Write { key: 8, value: 1 });
+    illegal(NO_PHANTOMS, &[[elsewhere, end], read].concat());
+}
+
+#[test]
 fn only_an_exit_or_a_stall_that_no_fault_explains_is_a_violation() {
     let event = |name, explained: bool| {
         let fields = [("how", "died".into()), ("explained", explained.into())];

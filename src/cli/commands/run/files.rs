@@ -21,7 +21,7 @@ use crate::{
 use std::{
     fs,
     io::{self, ErrorKind},
-    path::{Component, Path},
+    path::{Component, Path, PathBuf},
 };
 
 /// The folder of the export, below that of the run.
@@ -93,7 +93,8 @@ fn private_files(run: &Run) -> Vec<(NodeId, &PrivateFiles)> {
 /// Writes the files and directories. An empty `PATH.omitted` stands for one that was not kept.
 fn write_private_files(files: &PrivateFiles, folder: &Path) -> io::Result<()> {
     let place_of = |path: &Path| {
-        let place = folder.join(path.strip_prefix("/").expect("the path is absolute"));
+        assert!(path.is_absolute(), "a private file has the path that its program sees");
+        let place = folder.join(path.components().skip(1).collect::<PathBuf>());
         fs::create_dir_all(place.parent().expect("it is below the folder")).map(|()| place)
     };
     for entry in &files.entries {

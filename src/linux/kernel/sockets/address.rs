@@ -44,6 +44,12 @@ impl Host {
         self.others.iter().any(|(_, other)| *other == address)
     }
 
+    /// Returns whether an address is that of a host in this one's cluster.
+    pub(crate) fn is_in_cluster(&self, address: &Address) -> bool {
+        let Address::Ip(SocketAddr::V4(address)) = address else { return false };
+        self.knows(*address.ip()) || *address.ip() == self.address && !self.others.is_empty()
+    }
+
     /// Returns the address from which it sends to a destination, if it has a route there.
     pub(super) fn source_for(&self, destination: IpAddr) -> Option<IpAddr> {
         match destination {

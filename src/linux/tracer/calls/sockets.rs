@@ -193,7 +193,8 @@ impl Call<'_, '_> {
                 self.machine.unaccepted.insert(server, end);
             }
             Err(Error::ConnectionRefused | Error::NetworkUnreachable)
-                if transport != Transport::Datagrams =>
+                if transport != Transport::Datagrams
+                    && !self.machine.kernel.sockets.host.is_in_cluster(&address) =>
             {
                 self.refusals.note_unreached(&address);
             }

@@ -131,7 +131,7 @@ impl Call<'_, '_> {
 
     fn print(&mut self, stream: Stream, transfer: &Transfer) -> Served {
         let bytes = self.memory.gather(&transfer.buffers.part(0, OUTPUT_BYTES_MAX + 1))?;
-        self.machine.output.add(stream, &bytes)?;
+        self.machine.output.add(stream, &bytes, self.process)?;
         self.ends_step = self.machine.output.ends_step(stream);
         value(bytes.len())
     }

@@ -4,9 +4,12 @@
 //!   exec ──▶ fixed addresses      clone ──▶ a virtual id      the end ──▶ reaped, and the parent is told
 //! ```
 
-use super::{Machine, Process, Thread, signals::Origin};
+use super::{
+    Machine, Process, Thread,
+    signals::{CRASHES, Origin, bit},
+};
 use crate::{
-    engine::api::tracer::KernelModel,
+    engine::api::{host_tracer::ChildCrash, tracer::KernelModel},
     linux::{
         kernel::{
             Id,
@@ -21,7 +24,11 @@ use crate::{
         },
     },
 };
-use nix::{libc, sys::ptrace, unistd::Pid};
+use nix::{
+    libc::{self, c_int},
+    sys::{ptrace, signal::Signal},
+    unistd::Pid,
+};
 use std::io;
 
 /// Linux follows no longer list of robust futexes either.
@@ -121,7 +128,8 @@ impl Machine {
     /// Waits until a dying process is gone, and tells those that it concerns.
     pub(in crate::linux::tracer) fn end_process(&mut self, id: Id) -> Result<(), Halt> {
         // This also closes the tracer's copies of its descriptors.
-        let pid = self.processes.remove(&id).expect("it was alive").pid;
+        let Process { pid, program, sent_signals, .. } =
+            self.processes.remove(&id).expect("it was alive");
         for thread in self.kernel.scheduler.threads_of(id) {
             let Some(thread) = self.threads.remove(&thread) else { continue };
             if thread.tracee.thread != pid {
@@ -131,6 +139,15 @@ impl Machine {
         let status = self.group.reap(pid)?;
         if id == self.root {
             return Err(Halt::Ended(status));
+        }
+        if let Some(slices) = &mut self.slices
+            && libc::WIFSIGNALED(status)
+            && bit(libc::WTERMSIG(status)) & CRASHES & !sent_signals != 0
+        {
+            let name = program.path.file_name().unwrap_or_default().display();
+            let how = format!("had a child, {name}, that {}", ending(status));
+            slices.crashes.push(ChildCrash { process: id.0, how });
+            slices.is_over = true;
         }
 
         let parent = self.kernel.processes.parent_of(id);
@@ -183,6 +200,16 @@ impl Machine {
         let thread = self.threads.get(&id).map(|thread| thread.tracee.thread);
         thread.or_else(|| Some(self.processes.get(&id)?.pid))
     }
+}
+
+/// Completes "the program …" for a status as `wait` encodes it.
+pub(in crate::linux::tracer) fn ending(status: c_int) -> String {
+    if libc::WIFEXITED(status) {
+        return format!("exited with code {}", libc::WEXITSTATUS(status));
+    }
+    let number = libc::WTERMSIG(status);
+    Signal::try_from(number)
+        .map_or_else(|_| format!("died of signal {number}"), |name| format!("died of {name}"))
 }
 
 /// Lists the addresses of the futexes in a robust list, and that of the one being taken or released.

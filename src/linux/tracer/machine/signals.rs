@@ -47,15 +47,11 @@ const IGNORED_BY_DEFAULT: u64 =
 /// A thread that blocks these has blocked all signals.
 const OTHER_FAULTS: u64 = bit(libc::SIGILL) | bit(libc::SIGBUS) | bit(libc::SIGFPE);
 
+/// A process that dies of one of these has crashed, unless another has sent it.
+pub(super) const CRASHES: u64 =
+    OTHER_FAULTS | bit(libc::SIGSEGV) | bit(libc::SIGABRT) | bit(libc::SIGTRAP) | bit(libc::SIGSYS);
 /// By default, each of these makes Linux write a core file.
-const DUMPING: u64 = OTHER_FAULTS
-    | bit(libc::SIGSEGV)
-    | bit(libc::SIGABRT)
-    | bit(libc::SIGTRAP)
-    | bit(libc::SIGSYS)
-    | bit(libc::SIGQUIT)
-    | bit(libc::SIGXCPU)
-    | bit(libc::SIGXFSZ);
+const DUMPING: u64 = CRASHES | bit(libc::SIGQUIT) | bit(libc::SIGXCPU) | bit(libc::SIGXFSZ);
 
 /// Keeps a dying process from leaving a core file on the machine, although it may have raised its limit.
 fn forbid_core_file(process: Pid) -> io::Result<()> {
@@ -182,6 +178,9 @@ impl Machine {
             return self.end_process(process);
         }
 
+        if origin.sender != process.0 {
+            self.process(process).sent_signals |= bit(signal);
+        }
         let thread = thread.or_else(|| self.first_taker(process, signal));
         let real = match thread.map(|thread| self.threads.get(&thread)) {
             Some(None) => return Ok(()),

@@ -7,7 +7,7 @@
 
 use super::{Machine, Surroundings, check, waiting_calls::WaitingCalls};
 use crate::{
-    engine::api::tracer::FileCall,
+    engine::api::{host_tracer::ChildCrash, tracer::FileCall},
     linux::{
         kernel::{
             Id,
@@ -33,6 +33,8 @@ pub(in crate::linux::tracer) struct Slices {
     syncing: VecDeque<Id>,
     pub(in crate::linux::tracer) stalled_call: Option<&'static str>,
     pub(in crate::linux::tracer) waiting: WaitingCalls,
+    /// Those that have not been reported.
+    pub(in crate::linux::tracer) crashes: Vec<ChildCrash>,
     /// The bytes that the program's input has not taken yet.
     pub(in crate::linux::tracer) input: Vec<u8>,
     stalls_counted_since: Duration,

@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!   step by step: the system calls ──▶ the file calls ──▶ the answer        last, the written bytes
+//!   a run that is too long for its tape: the hashes of the same
 //! ```
 
-use super::tapes::{Entry, Tape};
+use super::tapes::{Entry, Hashes, Tape};
 use crate::engine::api::tracer::{FileCall, SystemCall};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +17,9 @@ pub(crate) enum Difference {
 }
 
 pub(super) fn between(one: &Tape, other: &Tape) -> Option<Difference> {
+    if !one.is_whole() || !other.is_whole() {
+        return between_hashes(one.hashes(), other.hashes());
+    }
     let steps = || one.entries.iter().zip(&other.entries);
     let mut earlier_calls = 0;
     for (one, other) in steps() {
@@ -30,6 +34,15 @@ pub(super) fn between(one: &Tape, other: &Tape) -> Option<Difference> {
     let mut pairs = steps().flat_map(|(one, other)| one.calls.iter().zip(&other.calls));
     let (call, _) = pairs.find(|(one, other)| one != other)?.0;
     Some(Difference::Bytes(call.to_string()))
+}
+
+fn between_hashes(one: Hashes, other: Hashes) -> Option<Difference> {
+    if one.calls.end() != other.calls.end() {
+        let text = "its calls differ, and the run is too long to name the first";
+        return Some(Difference::Calls(text.to_owned()));
+    }
+    (one.written_bytes.end() != other.written_bytes.end())
+        .then(|| Difference::Bytes("a write".to_owned()))
 }
 
 fn in_step(one: &Entry, other: &Entry, earlier_calls: usize) -> Option<String> {

@@ -8,7 +8,7 @@
 #![expect(clippy::disallowed_types, reason = "the threads of a sweep share the tapes")]
 
 use crate::{
-    base::ids::Seed,
+    base::{digest::StableHasher, ids::Seed},
     engine::{
         api::tracer::{CallResult, FileCall, Interruption, Observations, SystemCall},
         sim::setup::RunSetup,
@@ -50,7 +50,36 @@ pub(super) struct Tape {
     pub(super) has_failed: bool,
     /// An estimate of the memory of all entries so far.
     bytes: usize,
-    has_dropped_entries: bool,
+    /// `None` unless entries were dropped.
+    dropped: Option<Hashes>,
+}
+
+/// What remains of entries that a tape cannot keep.
+#[derive(Clone, Copy)]
+pub(super) struct Hashes {
+    /// Of the calls, their results and the output.
+    pub(super) calls: StableHasher,
+    pub(super) written_bytes: StableHasher,
+}
+
+impl Hashes {
+    const NEW: Self = Self { calls: StableHasher::NEW, written_bytes: StableHasher::NEW };
+
+    fn add(&mut self, entry: &Entry) {
+        for SystemCall { thread, name, result } in &entry.observations.system_calls {
+            self.calls.words([*thread as u64, result.unwrap_or(i64::MIN) as u64]);
+            self.calls.bytes(name.as_bytes());
+        }
+        for (call, _) in &entry.calls {
+            self.calls.bytes(call.to_string().as_bytes());
+            if let FileCall::Write { bytes, .. } | FileCall::Store { bytes, .. } = call {
+                self.written_bytes.bytes(bytes);
+            }
+        }
+        for line in &entry.observations.host.lines {
+            self.calls.bytes(line.text.as_bytes());
+        }
+    }
 }
 
 impl Entry {
@@ -77,13 +106,20 @@ impl Tape {
     /// Drops the entries so far if they take too much memory. Reruns then start the program again.
     pub(super) fn bound(&mut self) {
         if TAPE_BYTES_MAX < self.bytes {
+            self.dropped = Some(self.hashes());
             self.entries = Vec::new();
-            self.has_dropped_entries = true;
         }
     }
 
+    /// Hashes all steps of the run.
+    pub(super) fn hashes(&self) -> Hashes {
+        let mut hashes = self.dropped.unwrap_or(Hashes::NEW);
+        self.entries.iter().for_each(|entry| hashes.add(entry));
+        hashes
+    }
+
     pub(super) fn is_whole(&self) -> bool {
-        !self.has_dropped_entries
+        self.dropped.is_none()
     }
 }
 
