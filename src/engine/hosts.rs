@@ -48,7 +48,7 @@ pub(crate) const STALL_CHOICE: &str = "calls before the stall";
 pub(crate) enum HostEvent {
     /// The run begins.
     Started,
-    /// A node has booted, crashed, resumed or been repaired.
+    /// A node has booted, crashed, resumed or been repaired, or its clock has jumped.
     Changed(NodeId),
     Request(OpId, NodeId),
     Arrived(Parcel),

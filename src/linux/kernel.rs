@@ -34,7 +34,7 @@ pub(crate) mod timers;
 mod tests;
 
 use crate::{base::digest::digest, engine::api::tracer::KernelModel};
-use clock::{Clock, History};
+use clock::{Clock, ClockKind, History};
 use futexes::Futexes;
 use processes::Processes;
 use rand_chacha::{
@@ -43,7 +43,7 @@ use rand_chacha::{
 };
 use scheduler::{CallClass, Scheduler, Turn};
 use segments::Segments;
-use sockets::Sockets;
+use sockets::{Sockets, choices::Choices};
 use stalls::Mode;
 use std::time::Duration;
 use timers::{TimerId, Timers};
@@ -104,13 +104,15 @@ impl Kernel {
             KernelModel::Version6 => Clock::counting_readings(history),
             _ => Clock::new(history),
         };
+        let mut sockets = Sockets::default();
+        sockets.choices = Choices(model.is_measured().then(|| model.draw()));
         Self {
             clock,
             scheduler: Scheduler::new(Mode::of(model.draw())),
             processes: Processes::new(boot),
             futexes: Futexes::default(),
             timers: Timers::default(),
-            sockets: Sockets::default(),
+            sockets,
             segments: Segments::default(),
             boot,
             random: ChaCha8Rng::seed_from_u64(boot.into()),
@@ -118,10 +120,11 @@ impl Kernel {
     }
 
     /// Returns the kernel of a host in a cluster, whose sockets outlive its processes.
-    pub(crate) fn of_host(draw: u64, boot: u32, clock: Clock, sockets: Sockets) -> Self {
+    pub(crate) fn of_host(draw: u64, boot: u32, clock: Clock, mut sockets: Sockets) -> Self {
         // Hosts with the same bytes would draw the same election timeouts.
         let key = digest(&(draw, boot, sockets.host.address.octets())).fold.short();
         let random = ChaCha8Rng::seed_from_u64(key);
+        sockets.choices = Choices(Some(key));
         Self { clock, sockets, random, ..Self::new(KernelModel::Seeded(draw), boot, History::NONE) }
     }
 
@@ -130,6 +133,28 @@ impl Kernel {
     pub(crate) fn restart_environment(&mut self) {
         self.random = ChaCha8Rng::seed_from_u64(self.boot.into());
         self.clock.restart_count();
+    }
+
+    /// Sets the time of day so many nanoseconds ahead of the true one. The waits for a time of day follow.
+    pub(crate) fn set_clock_offset(&mut self, nanos: i64) {
+        let jump = self.clock.set_offset(nanos);
+        if !jump.is_none() {
+            self.scheduler.follow_jump(jump);
+            self.timers.follow_jump(jump);
+        }
+    }
+
+    /// Returns the length of a thread's wait that begins now, and ends when a clock reads `deadline`.
+    pub(crate) fn wait_until(
+        &mut self,
+        thread: Id,
+        kind: ClockKind,
+        deadline: Duration,
+    ) -> Duration {
+        if kind == ClockKind::TimeOfDay {
+            self.scheduler.tie_to_time_of_day(thread);
+        }
+        self.clock.wait_until(kind, deadline)
     }
 
     pub(crate) fn random_bytes(&mut self, length: usize) -> Vec<u8> {

@@ -93,6 +93,7 @@ pub(crate) enum SegmentType {
     Window,
     Reset,
     Keepalive,
+    Acknowledgement,
 }
 
 impl SegmentType {
@@ -105,6 +106,7 @@ impl SegmentType {
             Body::Window(_) => Self::Window,
             Body::Reset => Self::Reset,
             Body::Probe | Body::ProbeAnswer => Self::Keepalive,
+            Body::Acknowledgement(_) => Self::Acknowledgement,
         }
     }
 }

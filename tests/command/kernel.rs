@@ -10,6 +10,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod machine_files;
+mod sequences;
 
 use crate::{
     programs::Folder,
@@ -92,6 +93,15 @@ fn shared_memory_is_another_file_system_than_the_nodes_folder() {
     let folder = with_command("devices", &format!("({observe})"));
     run(&folder, 0, 1, &["--set", "faults=[]", "--share", "."]);
     assert_eq!(folder.read("observed"), "2\n2\n2\n1\n1021994\nef53\n");
+}
+
+#[test]
+fn direct_io_needs_whole_sectors() {
+    let observe = r#"for size in 100 4096; do
+        dd if=/dev/zero of="$SPLITBRAIN_DATA/file" bs=$size count=1 oflag=direct; echo $?; done >observed"#;
+    let folder = with_command("direct", observe);
+    run(&folder, 0, 1, &["--set", "faults=[]", "--share", "."]);
+    assert_eq!(folder.read("observed"), "1\n0\n");
 }
 
 #[test]

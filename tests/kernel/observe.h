@@ -34,10 +34,12 @@ static inline long show(const char *text, long value) {
 
 static unsigned long draw_state;
 
+static inline void seed_draws(long seed) { draw_state = seed * 0x9e3779b97f4a7c15ul; }
+
 // Starts the output and the draws of one sequence of calls.
 static inline void begin_sequence(long seed) {
     dprintf(STDOUT_FILENO, "-- %ld\n", seed);
-    draw_state = seed * 0x9e3779b97f4a7c15ul;
+    seed_draws(seed);
 }
 
 static inline int below(int bound) {

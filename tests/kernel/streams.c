@@ -42,6 +42,29 @@ static void pipes(void) {
     SHOW(signals);
 }
 
+static void *write_all(void *descriptor) {
+    static char bytes[LARGE];
+    return (void *)write((long)descriptor, bytes, LARGE);
+}
+
+static void read_more_than_fits(void) {
+    int ends[2];
+    socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
+    pthread_t writer = start(write_all, ends[1]);
+    SHOW(recv(ends[0], buffer, LARGE, MSG_WAITALL));
+    pthread_join(writer, NULL);
+    socketpair(AF_UNIX, SOCK_SEQPACKET, 0, ends);
+    write(ends[1], "short", 5);
+    SHOW(recv(ends[0], buffer, 100, MSG_WAITALL));
+}
+
+static void wrong_ends(void) {
+    int ends[2];
+    pipe(ends);
+    SHOW(write(ends[0], buffer, 1));
+    SHOW(read(ends[1], buffer, 1));
+}
+
 static void named_pipe(void) {
     mkfifo("pipe", 0600);
     long before = now_ms(CLOCK_MONOTONIC);
@@ -164,6 +187,8 @@ static void locks(void) {
 
 int main(void) {
     RUN(pipes);
+    RUN(read_more_than_fits);
+    RUN(wrong_ends);
     RUN(named_pipe);
     RUN(unix_sockets);
     RUN(select_and_eventfd);

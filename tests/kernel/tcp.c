@@ -1,6 +1,8 @@
 // Connections on loopback: partial reads and writes, half-closed and reset connections, SIGPIPE, and epoll.
 #include "observe.h"
+#include <linux/sockios.h>
 #include <netinet/tcp.h>
+#include <sys/sendfile.h>
 #include <sys/uio.h>
 
 enum { LARGE = 12 << 20 };
@@ -195,6 +197,111 @@ static void edges(void) {
     SHOW(epoll_wait(instance, &event, 1, 5));
 }
 
+static void *read_one(void *descriptor) { return (void *)read((long)descriptor, buffer, 1); }
+
+static void a_waiting_call_keeps_its_socket(void) {
+    void *count;
+    open_connection();
+    int old_client = client, number = server;
+    pthread_t reader = start(read_one, number);
+    usleep(100000);
+    open_connection();
+    dup2(server, number);
+    SHOW(events(old_client, 0));
+    write(client, "new", 3);
+    write(old_client, "old", 3);
+    pthread_join(reader, &count);
+    SHOW(count == (void *)1 && buffer[0] == 'o');
+    SHOW(read(number, buffer, 100));
+    SHOW(events(old_client, POLLRDHUP) & POLLRDHUP);
+}
+
+static int bind_again(int reuses_address) {
+    int descriptor = socket(AF_INET, SOCK_STREAM, 0);
+    setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &reuses_address, sizeof reuses_address);
+    return bind(descriptor, (void *)&address, sizeof address);
+}
+
+static void ports_after_a_close(void) {
+    listener = bound_socket();
+    listen(listener, 8), shutdown(listener, SHUT_RDWR), close(listener);
+    SHOW(bind_again(0));
+
+    for (int server_closes_first = 0; server_closes_first < 2; server_closes_first++) {
+        listener = bound_socket(), client = socket(AF_INET, SOCK_STREAM, 0);
+        setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+        listen(listener, 8), dial(client), server = accept(listener, NULL, NULL);
+        int first = server_closes_first ? server : client, second = server + client - first;
+        close(first), events(second, POLLRDHUP), close(second), close(listener);
+        usleep(20000);
+        SHOW(bind_again(0));
+        SHOW(bind_again(1));
+    }
+}
+
+static void listeners_share_a_port(void) {
+    int listeners[2];
+    address.sin_port = 0;
+    for (int index = 0; index < 2; index++) {
+        listeners[index] = socket(AF_INET, SOCK_STREAM, 0);
+        setsockopt(listeners[index], SOL_SOCKET, SO_REUSEPORT, &(int){1}, sizeof(int));
+        bind(listeners[index], (void *)&address, sizeof address), listen(listeners[index], 64);
+        getsockname(listeners[index], (void *)&address, &(socklen_t){sizeof address});
+    }
+    for (int count = 0; count < 40; count++) dial(socket(AF_INET, SOCK_STREAM, 0));
+    SHOW(events(listeners[0], POLLIN) & events(listeners[1], POLLIN) & POLLIN);
+}
+
+static void a_reset_follows_the_last_bytes(void) {
+    open_connection();
+    write(client, "abc", 3), events(server, POLLIN);
+    setsockopt(client, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
+    close(client), events(server, POLLHUP);
+    SHOW(recv(server, buffer, 100, MSG_WAITALL));
+    SHOW(recv(server, buffer, 100, 0));
+}
+
+static int is_listed(void) {
+    char line[200], entry[40];
+    FILE *table = fopen("/proc/net/tcp", "r");
+    sprintf(entry, "0100007F:%04X 00000000:0000 0A", ntohs(address.sin_port));
+    while (fgets(line, sizeof line, table)) {
+        if (strstr(line, entry)) return 1;
+    }
+    return 0;
+}
+
+static void status(void) {
+    struct tcp_info info;
+    int value;
+    open_connection();
+    SHOW((getsockopt(server, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}), info.tcpi_state));
+    SHOW((getsockopt(server, IPPROTO_TCP, TCP_MAXSEG, &value, &(socklen_t){sizeof value}), value > 500));
+    SHOW(setsockopt(server, IPPROTO_TCP, TCP_KEEPIDLE, &(int){60000}, sizeof(int)));
+    SHOW(ioctl(server, SIOCOUTQ, &value) < 0 ? -1 : value);
+    SHOW(is_listed());
+    close(listener);
+    SHOW(is_listed());
+}
+
+static void copies_by_the_kernel(void) {
+    int file = open("file", O_CREAT | O_RDWR, 0600), ends[2];
+    off_t offset = 2;
+    open_connection(), pipe(ends);
+    pwrite(file, "abcdef", 6, 0);
+    SHOW(sendfile(client, file, &offset, 100));
+    SHOW(offset);
+    SHOW(sendfile(client, file, NULL, 2));
+    SHOW(lseek(file, 0, SEEK_CUR));
+    SHOW(recv(server, buffer, 6, MSG_WAITALL) == 6 && memcmp(buffer, "cdefab", 6) == 0);
+    write(ends[1], "piped", 5);
+    SHOW(splice(ends[0], NULL, client, NULL, 100, 0));
+    events(server, POLLIN);
+    SHOW(splice(server, NULL, ends[1], NULL, 100, 0));
+    SHOW(read(ends[0], buffer, 100) == 5 && memcmp(buffer, "piped", 5) == 0);
+    unlink("file");
+}
+
 int main(void) {
     RUN(partial_reads);
     RUN(backpressure);
@@ -206,4 +313,10 @@ int main(void) {
     RUN(refusals);
     RUN(names_and_options);
     RUN(edges);
+    RUN(a_waiting_call_keeps_its_socket);
+    RUN(ports_after_a_close);
+    RUN(listeners_share_a_port);
+    RUN(a_reset_follows_the_last_bytes);
+    RUN(status);
+    RUN(copies_by_the_kernel);
 }

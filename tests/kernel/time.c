@@ -76,6 +76,18 @@ static void signalling_timers(void) {
     SHOW(alarm(0) > 900);
 }
 
+static void overruns(void) {
+    timer_t timer;
+    sigset_t set = set_of(SIGUSR1);
+    mask(SIG_BLOCK, SIGUSR1);
+    timer_create(CLOCK_MONOTONIC, &(struct sigevent){.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGUSR1}, &timer);
+    timer_settime(timer, 0, &(struct itimerspec){{0, 2000000}, {0, 2000000}}, NULL);
+    usleep(21000);
+    SHOW(sigwaitinfo(&set, NULL));
+    SHOW(timer_getoverrun(timer) >= 9);
+    timer_delete(timer);
+}
+
 static volatile int is_set;
 
 static void *set_later(void *unused) {
@@ -101,5 +113,6 @@ int main(void) {
     RUN(futex_timeouts);
     RUN(timer_files);
     RUN(signalling_timers);
+    RUN(overruns);
     RUN(spinning);
 }

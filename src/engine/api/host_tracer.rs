@@ -71,7 +71,7 @@ pub(crate) enum HostAction<'a> {
     /// Writes a line to the program's input.
     Input(&'a str),
     Receive(&'a Segment),
-    /// Returns a segment that the network has lost to its sender.
+    /// Returns a segment to its sender, because the network has lost it or has no way back.
     TakeBack(&'a Segment),
     /// Handles the timers of TCP that are due.
     Expire,
@@ -163,7 +163,7 @@ pub(crate) struct Segment {
     /// The time of its first transmission, on its sender's clock.
     pub(crate) first_sent_at: Duration,
     pub(crate) retransmissions: u32,
-    /// The peer's segment that it accepts or resets. If this one is lost, so is that: the peer has got
+    /// The peer's segment that it accepts, acknowledges or resets. If this one is lost, so is that: the peer has got
     /// no acknowledgement, and sends it again.
     pub(crate) answered: Option<Box<Segment>>,
 }
@@ -176,7 +176,7 @@ pub(crate) struct Segment {
 pub(crate) enum Body {
     Connect,
     Accept,
-    /// The bytes of one write, and their offset in the stream.
+    /// Some bytes of one write, and their offset in the stream.
     Data(u64, Arc<[u8]>),
     /// The end of the stream, after so many bytes.
     Finish(u64),
@@ -185,6 +185,15 @@ pub(crate) enum Body {
     Reset,
     Probe,
     ProbeAnswer,
+    /// The segment with this offset, which was sent again, has arrived.
+    Acknowledgement(u64),
+}
+
+impl Segment {
+    /// Returns whether its sender takes it for acknowledged, unless the network returns it.
+    pub(crate) fn is_acknowledged_implicitly(&self) -> bool {
+        self.retransmissions == 0 && matches!(self.body, Body::Data(..) | Body::Finish(_))
+    }
 }
 
 impl Body {

@@ -392,6 +392,7 @@ impl Core {
             FaultAction::JumpClock { node, by } => {
                 let node = self.draw_target(rule, node, actor);
                 self.runtime(node).clock.jump(*by, rule);
+                self.notify_hosts(crate::engine::hosts::HostEvent::Changed(node));
                 if self.capture.is_some() {
                     self.record_clock_jump(node, rule);
                 }

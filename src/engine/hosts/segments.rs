@@ -33,6 +33,13 @@ impl<P: Protocol> Hosts<'_, P> {
     pub(crate) fn send(&mut self, parcel: Parcel, length: usize) {
         self.core.send_parcel(parcel, length);
     }
+
+    /// Returns whether a partition blocks the answer to a segment, and counts that as its effect.
+    pub(crate) fn cuts_way_back(&mut self, parcel: Parcel) -> bool {
+        let partition = self.core.network.partition_between(parcel.to, parcel.from);
+        let rule = partition.map(|partition| partition.rule);
+        rule.inspect(|rule| self.core.count_fault_effect(*rule)).is_some()
+    }
 }
 
 impl Core {

@@ -37,6 +37,24 @@ impl History {
     pub(crate) const NONE: Self = Self { ended_at: EPOCH, powered_on_at: None };
 }
 
+/// A step of the time of day, as its readings before and after it.
+#[derive(Clone, Copy)]
+pub(super) struct Jump {
+    before: Duration,
+    after: Duration,
+}
+
+impl Jump {
+    pub(super) fn is_none(self) -> bool {
+        self.before == self.after
+    }
+
+    /// Returns the uptime at which the time of day now reads what it would have read at `deadline`.
+    pub(super) fn shift(self, deadline: Duration) -> Duration {
+        deadline.saturating_add(self.before).saturating_sub(self.after)
+    }
+}
+
 pub(crate) struct Clock {
     uptime: Duration,
     idle: Duration,
@@ -90,11 +108,13 @@ impl Clock {
         }
     }
 
-    /// Sets the time of day so many nanoseconds ahead of the true one. No wait changes its length.
-    pub(crate) fn set_offset(&mut self, nanos: i64) {
+    /// Sets the time of day so many nanoseconds ahead of the true one.
+    pub(super) fn set_offset(&mut self, nanos: i64) -> Jump {
+        let before = self.shown_origin;
         let distance = Duration::from_nanos(nanos.unsigned_abs());
         self.shown_origin =
             if nanos < 0 { self.origin.saturating_sub(distance) } else { self.origin + distance };
+        Jump { before, after: self.shown_origin }
     }
 
     /// Returns the clock of version 6.

@@ -11,6 +11,7 @@
 
 use super::{
     Id,
+    clock::Jump,
     stalls::{Mode, Stall},
 };
 use crate::base::table::Table;
@@ -75,6 +76,8 @@ struct Thread {
     parked: Option<Parked>,
     /// The uptime at which its current call times out, once that has waited with a timeout.
     deadline: Option<Duration>,
+    /// Whether that deadline is a time of day, which a jump of the clock moves.
+    follows_time_of_day: bool,
     stall_after_call: Option<Duration>,
     /// The number of its calls, by their number.
     call_counts: Table<u16, u64>,
@@ -118,6 +121,7 @@ impl Scheduler {
             process,
             parked: None,
             deadline: None,
+            follows_time_of_day: false,
             stall_after_call: None,
             call_counts: Table::new(),
             turns: 0,
@@ -223,6 +227,7 @@ impl Scheduler {
     pub(super) fn end_call(&mut self, id: Id, has_progressed: bool, now: Duration) {
         let thread = self.thread(id);
         thread.deadline = None;
+        thread.follows_time_of_day = false;
         thread.polls_in_a_row = if has_progressed { 0 } else { thread.polls_in_a_row + 1 };
         if let Some(length) = thread.stall_after_call.take() {
             self.stall(id, length, now);
@@ -251,6 +256,19 @@ impl Scheduler {
         let thread = self.thread(id);
         thread.deadline = thread.deadline.or_else(|| Some(now.saturating_add(timeout?)));
         thread.deadline.map(|deadline| deadline.saturating_sub(now))
+    }
+
+    pub(super) fn tie_to_time_of_day(&mut self, id: Id) {
+        self.thread(id).follows_time_of_day = true;
+    }
+
+    pub(super) fn follow_jump(&mut self, jump: Jump) {
+        for thread in self.threads.values_mut().filter(|thread| thread.follows_time_of_day) {
+            thread.deadline = thread.deadline.map(|deadline| jump.shift(deadline));
+            if let Some(parked) = &mut thread.parked {
+                parked.until = thread.deadline;
+            }
+        }
     }
 
     /// Parks a thread until it is woken, or its call times out.

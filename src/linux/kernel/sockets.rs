@@ -10,21 +10,25 @@
 //! No address leads out of the simulation. The tracer shows each socket's `Readiness` on a real descriptor, so
 //! that `poll` and `epoll` need no imitation.
 //!
-//! Limits: no `TIME_WAIT`, and no limit on a listener's queue.
+//! Limits: a listener's queue has no limit.
 
 pub(crate) mod address;
+pub(crate) mod choices;
 mod remote;
+pub(crate) mod status;
 mod stream;
+mod time_wait;
 
 use super::{
-    Error,
-    tcp::{Tcp, Timeouts, WINDOW_BYTES},
+    Error, Id,
+    tcp::{Tcp, Timeouts},
 };
 use crate::{
     base::table::{Set, Table},
     engine::api::host_tracer::ConnectionId,
 };
 use address::{Address, Host};
+use choices::Choices;
 use std::{collections::VecDeque, net::SocketAddr, ops::RangeInclusive};
 use stream::{Peer, Stream};
 
@@ -59,6 +63,9 @@ pub(crate) struct Options {
     pub(crate) is_ipv6_only: bool,
     /// `SO_LINGER` with a time of zero.
     pub(crate) aborts_on_close: bool,
+    /// The sizes of the buffers, if the program has set them.
+    pub(crate) send_bytes: Option<usize>,
+    pub(crate) receive_bytes: Option<usize>,
     timeouts: Timeouts,
     /// Every option as it was set, by its level and name. Some libraries read them back.
     pub(crate) values: Table<(i32, i32), Vec<u8>>,
@@ -78,13 +85,29 @@ enum State {
     Messages(VecDeque<Vec<u8>>),
 }
 
+/// What a further `connect` on a TCP socket has to report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Attempt {
+    None,
+    /// No call has returned the result of the last one.
+    Unreported,
+    /// The socket was shut down before that result, and without a connection.
+    Abandoned,
+}
+
 pub(crate) struct Socket {
     pub(crate) family: Family,
     pub(crate) transport: Transport,
     pub(crate) options: Options,
     pub(crate) local: Option<Address>,
+    /// Whether its port is from `bind`, or that of its listener.
+    is_bound: bool,
     remote: Option<Address>,
+    /// The process that has listened or connected, and that of the other end of a Unix connection.
+    pub(crate) process: Option<Id>,
+    pub(crate) peer_process: Option<Id>,
     state: State,
+    attempt: Attempt,
     error: Option<Error>,
     arrivals: u64,
 }
@@ -106,8 +129,11 @@ pub(crate) struct Readiness {
 pub(crate) struct Sockets {
     pub(crate) host: Host,
     pub(crate) tcp: Tcp,
+    pub(crate) choices: Choices,
     by_connection: Table<ConnectionId, SocketId>,
     table: Table<SocketId, Socket>,
+    /// Those in `TIME_WAIT`, oldest first.
+    closed: VecDeque<time_wait::Closed>,
     created: u32,
     ports_drawn: u32,
     /// The sockets whose readiness may have changed, or that have ended.
@@ -155,7 +181,7 @@ impl Socket {
 
     /// Returns whether this socket keeps `other` from taking an address.
     fn excludes(&self, other: &Self, address: &Address) -> bool {
-        if matches!(&self.state, State::Connected(stream) if stream.is_closed()) {
+        if matches!(&self.state, State::Connected(stream) if !stream.holds_port()) {
             return false;
         }
         let (bound, address) = match (&self.local, address) {
@@ -191,8 +217,12 @@ impl Sockets {
             transport,
             options: Options::default(),
             local: None,
+            is_bound: false,
             remote: None,
+            process: None,
+            peer_process: None,
             state,
+            attempt: Attempt::None,
             error: None,
             arrivals: 0,
         };
@@ -225,23 +255,31 @@ impl Sockets {
                 return Err(Error::AddressNotAvailable);
             }
             if ip.port() == 0 {
-                ip.set_port(self.free_port()?);
+                let held = self
+                    .waiting_sockets()
+                    .filter_map(Socket::local_ip)
+                    .map(|it| it.port())
+                    .collect();
+                ip.set_port(self.free_port(&held)?);
             }
         }
-        if self.table.values().any(|other| other.excludes(self.get(id), &address)) {
+        let excludes = |other: &Socket| other.excludes(self.get(id), &address);
+        if self.table.values().chain(self.waiting_sockets()).any(excludes) {
             return Err(Error::AddressInUse);
         }
-        self.get_mut(id).local = Some(address);
+        let socket = self.get_mut(id);
+        socket.local = Some(address);
+        socket.is_bound = true;
         Ok(())
     }
 
-    fn free_port(&mut self) -> Result<u16, Error> {
+    fn free_port(&mut self, held: &Set<u16>) -> Result<u16, Error> {
         let count = EPHEMERAL_PORTS.len() as u32;
         for _ in 0..count {
             let port = EPHEMERAL_PORTS.start() + (self.ports_drawn % count) as u16;
             self.ports_drawn += 1;
             let mut used = self.table.values().filter_map(Socket::local_ip);
-            if used.all(|address| address.port() != port) {
+            if !held.contains(&port) && used.all(|address| address.port() != port) {
                 return Ok(port);
             }
         }
@@ -266,7 +304,8 @@ impl Sockets {
         Ok(())
     }
 
-    /// Connects a socket, and returns the other end if that is a socket of this node.
+    /// Connects a socket, and returns the other end if that is a socket of this node. The result of an
+    /// earlier attempt must have been taken.
     pub(crate) fn connect(
         &mut self,
         id: SocketId,
@@ -274,8 +313,6 @@ impl Sockets {
     ) -> Result<Option<SocketId>, Error> {
         match self.get(id).state {
             State::Unconnected | State::Messages(_) => {}
-            State::Failed => return Err(self.leave_failure(id)),
-            State::Connecting(_) => return Err(Error::AlreadyConnecting),
             _ => return Err(Error::AlreadyConnected),
         }
         if let Address::Ip(ip) = &mut address {
@@ -294,14 +331,30 @@ impl Sockets {
         {
             return self.connect_to_host(id, ip).map(|()| None);
         }
-        let listener = self.listener_at(&address).ok_or(Error::ConnectionRefused)?;
+        let listener = self.listener_at(&address, id.0).ok_or(Error::ConnectionRefused)?;
         self.aim(id, address)?;
         Ok(Some(self.establish(id, listener)))
     }
 
-    fn listener_at(&self, address: &Address) -> Option<SocketId> {
-        let mut listeners = self.table.iter().filter(|(_, it)| it.is_listening());
-        listeners.find(|(_, it)| it.receives_at(address)).map(|(id, _)| *id)
+    /// Returns the listener for the connection with this number. One that names the address precedes
+    /// one for all addresses.
+    fn listener_at(&self, address: &Address, connection: u32) -> Option<SocketId> {
+        let mut listeners: Vec<_> = self
+            .table
+            .iter()
+            .filter(|(_, it)| it.is_listening() && it.receives_at(address))
+            .collect();
+        let is_exact = |(_, it): &(_, &Socket)| it.local.as_ref() == Some(address);
+        if listeners.iter().any(is_exact) {
+            listeners.retain(is_exact);
+        }
+        let count = Some(listeners.len()).filter(|count| 0 < *count)?;
+        Some(*listeners[self.choices.listener(count, connection, self.tcp.now())].0)
+    }
+
+    /// Returns whether `bind` has given this address to a socket, which need not listen.
+    pub(crate) fn is_bound_at(&self, address: &Address) -> bool {
+        self.table.values().any(|it| it.is_bound && it.receives_at(address))
     }
 
     /// Makes a socket for datagrams forget its peer, and the address from which it would send there.
@@ -319,7 +372,7 @@ impl Sockets {
                 Some(ip) => ip,
                 None => self.host.source_for(remote.ip()).ok_or(Error::NetworkUnreachable)?,
             };
-            let port = bound.map_or_else(|| self.free_port(), |it| Ok(it.port()))?;
+            let port = bound.map_or_else(|| self.free_port(&Set::new()), |it| Ok(it.port()))?;
             self.get_mut(id).local = Some(Address::Ip(SocketAddr::new(ip, port)));
         }
         self.get_mut(id).remote = Some(address);
@@ -328,25 +381,33 @@ impl Sockets {
 
     /// Creates the listener's end of a connection.
     fn establish(&mut self, client: SocketId, listener: SocketId) -> SocketId {
-        let Socket { family, transport, .. } = *self.get(listener);
-        let options = self.get(listener).options.clone();
-        let server = self.open(family, transport);
-        let state_toward = |peer| match family {
-            Family::Unix => State::Joined,
-            _ => State::Connected(Stream { peer: Peer::Local(peer), ..Stream::default() }),
-        };
-        if family == Family::Unix {
-            let name = self.get(listener).local.clone();
-            self.get_mut(client).remote = name;
+        let server = self.open_accepted(listener);
+        let is_unix = self.get(listener).family == Family::Unix;
+        if is_unix {
+            self.get_mut(client).remote = self.get(listener).local.clone();
         }
-        let local = self.get(client).remote.clone();
-        let remote = self.get(client).local.clone();
-        let state = state_toward(client);
-        *self.get_mut(server) =
-            Socket { family, transport, options, local, remote, state, error: None, arrivals: 0 };
-        self.get_mut(client).state = state_toward(server);
+        self.get_mut(server).local = self.get(client).remote.clone();
+        self.get_mut(server).remote = self.get(client).local.clone();
+        for (own, peer) in [(client, server), (server, client)] {
+            let stream = self.new_stream(own, Peer::Local(peer));
+            self.get_mut(own).state =
+                if is_unix { State::Joined } else { State::Connected(stream) };
+            self.get_mut(own).peer_process = self.get(peer).process;
+        }
         self.enqueue(listener, server);
         server
+    }
+
+    /// Opens a socket that inherits from a listener.
+    fn open_accepted(&mut self, listener: SocketId) -> SocketId {
+        let Socket { family, transport, process, .. } = *self.get(listener);
+        let options = self.get(listener).options.clone();
+        let id = self.open(family, transport);
+        let socket = self.get_mut(id);
+        socket.options = options;
+        socket.process = process;
+        socket.is_bound = true;
+        id
     }
 
     /// Lets a new connection wait to be accepted.
@@ -366,14 +427,28 @@ impl Sockets {
         self.changed.insert(id);
     }
 
-    /// Lets a socket whose connection has failed try again, and returns the error.
-    pub(crate) fn leave_failure(&mut self, id: SocketId) -> Error {
-        self.get_mut(id).state = State::Unconnected;
-        self.take_error(id).err().unwrap_or(Error::ConnectionAborted)
+    /// Notes that the program has yet to learn the result of a TCP socket's `connect`.
+    pub(crate) fn begin_attempt(&mut self, id: SocketId) {
+        self.get_mut(id).attempt = Attempt::Unreported;
     }
 
-    pub(crate) fn has_failed(&self, id: SocketId) -> bool {
-        matches!(self.get(id).state, State::Failed)
+    /// Returns the result of an earlier `connect`, unless a call has reported it. After a failure, the
+    /// socket can try again.
+    pub(crate) fn take_attempt(&mut self, id: SocketId) -> Option<Result<(), Error>> {
+        let socket = self.get_mut(id);
+        match (socket.attempt, &socket.state) {
+            (Attempt::Abandoned, _) => return Some(Err(Error::Invalid)),
+            (_, State::Connecting(_)) => return Some(Err(Error::AlreadyConnecting)),
+            (_, State::Failed) | (Attempt::Unreported, _) => socket.attempt = Attempt::None,
+            (Attempt::None, _) => return None,
+        }
+        if matches!(&socket.state, State::Connected(stream) if !stream.is_closed()) {
+            return Some(Ok(()));
+        }
+        if let State::Connected(stream) = std::mem::replace(&mut socket.state, State::Unconnected) {
+            self.hang_up(&stream, false);
+        }
+        Some(self.take_error(id).and(Err(Error::ConnectionAborted)))
     }
 
     pub(crate) fn accept(&mut self, id: SocketId) -> Result<SocketId, Error> {
@@ -406,10 +481,16 @@ impl Sockets {
         if self.get(id).is_listening() {
             self.stop_listening(id);
         }
-        let socket = self.table.remove(&id).expect("the socket is open");
-        match &socket.state {
-            State::Connected(stream) => self.hang_up(stream, socket.options.aborts_on_close),
-            State::Connecting(connection) => self.detach(*connection, true),
+        let mut socket = self.table.remove(&id).expect("the socket is open");
+        match std::mem::replace(&mut socket.state, State::Failed) {
+            State::Connected(stream) => {
+                let aborts = socket.options.aborts_on_close || !stream.inbox.is_empty();
+                self.hang_up(&stream, aborts);
+                if !aborts {
+                    self.hold_port(socket, &stream);
+                }
+            }
+            State::Connecting(connection) => self.detach(connection, true),
             _ => {}
         }
         self.changed.insert(id);
@@ -448,9 +529,9 @@ impl Sockets {
                 // Linux wakes a writer once a third of its buffer is free.
                 is_writable: stream.has_finished
                     || stream.is_reset
-                    || WINDOW_BYTES / 3 <= self.room(stream.peer),
+                    || self.window(id) / 3 <= self.room(id),
                 is_input_over: stream.is_input_over(),
-                is_hung_up: stream.is_closed(),
+                is_hung_up: stream.is_reset || stream.has_finished && stream.is_input_over(),
                 ..idle
             },
         })

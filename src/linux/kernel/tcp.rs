@@ -1,10 +1,12 @@
-//! TCP between hosts. The network returns each lost segment to its sender, so nothing is acknowledged.
+//! TCP between hosts. The network returns a segment to its sender if it, or the way back, is lost. So only
+//! a segment that is sent again needs an acknowledgement.
 //!
 //! ```text
 //!   write ──Data(offset)──▶ the receiver orders the segments, and ignores copies ──▶ Notice::Bytes
 //!   lost  ──▶ sent again after 200 ms, doubling ──15 times──▶ `ETIMEDOUT`
+//!   ten of those without an Acknowledgement ──▶ the sender holds further ones back
 //!   to a connection that the host has forgotten or aborted ──▶ Reset
-//!   a lost Accept or Reset ──▶ the segment that it answers is lost too
+//!   a lost Accept, Acknowledgement or Reset ──▶ the segment that it answers is lost too
 //! ```
 //!
 //! Every fault of the network so becomes a delay or an error. The timeouts are Linux's defaults. This
@@ -31,7 +33,7 @@ use std::{
     time::Duration,
 };
 
-/// The unread bytes at which a writer blocks. Linux's buffers grow to about this size.
+/// The most unread bytes before a writer blocks. Linux's buffers grow to about this size.
 pub(crate) const WINDOW_BYTES: usize = 4 << 20;
 
 /// What a socket learns from its connection.
@@ -63,6 +65,10 @@ pub(crate) struct Tcp {
 impl Tcp {
     pub(crate) fn set_time(&mut self, now: Duration) {
         self.now = now;
+    }
+
+    pub(crate) fn now(&self) -> Duration {
+        self.now
     }
 
     /// Ends all connections, without a word to their peers. Their ids stay known, so that a repeated
@@ -123,7 +129,26 @@ impl Tcp {
         self.connections[&id].room()
     }
 
-    /// The bytes must fit into the room.
+    /// Returns the number of bytes that are known not to have arrived.
+    pub(crate) fn undelivered_bytes(&self, id: ConnectionId) -> usize {
+        self.connections[&id].undelivered_bytes()
+    }
+
+    /// Returns whether a reset, a timeout or a power failure has ended a connection.
+    pub(crate) fn has_ended(&self, id: ConnectionId) -> bool {
+        self.connections[&id].phase == Phase::Ended
+    }
+
+    pub(crate) fn set_window(&mut self, id: ConnectionId, bytes: usize) {
+        self.update(id, |connection, _| connection.set_window(bytes));
+    }
+
+    /// Ends the stream in this direction, and answers any further bytes with a reset.
+    pub(crate) fn refuse_input(&mut self, id: ConnectionId) {
+        self.update(id, Connection::refuse_input);
+    }
+
+    /// Sends one segment. The bytes must fit into the room.
     pub(crate) fn write(&mut self, id: ConnectionId, bytes: &[u8]) {
         self.update(id, |connection, now| connection.write(bytes, now));
     }
@@ -164,7 +189,7 @@ impl Tcp {
         });
     }
 
-    /// Takes back a segment that the network has lost.
+    /// Takes back a segment that the network has lost, or whose acknowledgement it would lose.
     pub(crate) fn take_back(&mut self, segment: &Segment) {
         if self.connections.contains_key(&segment.connection) {
             self.update(segment.connection, |connection, now| connection.take_back(segment, now));

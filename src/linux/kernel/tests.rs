@@ -203,8 +203,56 @@ fn a_connection_delivers_its_bytes_in_order_and_its_end_after_them() {
         }
     }
     kernel.sockets.close(client);
-    let rest = kernel.sockets.peek(server, usize::MAX).unwrap();
-    kernel.sockets.consume(server, rest.len());
-    assert!(has_blocked && [received, rest].concat() == bytes);
-    assert_eq!(kernel.sockets.peek(server, 1), Ok(Vec::new()));
+    while let part @ [_, ..] = &kernel.sockets.peek(server, usize::MAX).unwrap()[..] {
+        kernel.sockets.consume(server, part.len());
+        received.extend(part);
+    }
+    assert!(has_blocked && received == bytes);
+}
+
+#[test]
+fn some_draws_cut_a_long_write_on_loopback_and_its_end_arrives_only_with_its_last_part() {
+    let first_read = |draw| {
+        let mut kernel = kernel(draw);
+        listen(&mut kernel, Family::Ipv4, "127.0.0.1:80").unwrap();
+        let (client, server) = connect(&mut kernel, "127.0.0.1:80").unwrap();
+        kernel.sockets.send(client, &vec![0; 300_000]).unwrap();
+        kernel.sockets.close(client);
+        let has_ended = kernel.sockets.readiness(server).unwrap().is_input_over;
+        (kernel.sockets.peek(server, usize::MAX).unwrap().len(), has_ended)
+    };
+    let reads: Set<_> = (0..20).map(first_read).collect();
+    assert!(reads.iter().eq(&[(64 << 10, false), (128 << 10, false), (300_000, true)]));
+}
+
+#[test]
+fn the_end_that_closes_first_holds_its_port_for_a_minute() {
+    let listen_again = |is_server_first, seconds| {
+        let mut kernel = kernel(0);
+        let listener = listen(&mut kernel, Family::Ipv4, "127.0.0.1:80").unwrap();
+        let (client, server) = connect(&mut kernel, "127.0.0.1:80").unwrap();
+        kernel.sockets.accept(listener).unwrap();
+        let ends = if is_server_first { [server, client] } else { [client, server] };
+        ends.into_iter().chain([listener]).for_each(|socket| kernel.sockets.close(socket));
+        kernel.sockets.tcp.set_time(Duration::from_secs(seconds));
+        listen(&mut kernel, Family::Ipv4, "127.0.0.1:80").map(drop)
+    };
+    assert_eq!(listen_again(true, 59), Err(Error::AddressInUse));
+    assert_eq!([listen_again(true, 60), listen_again(false, 0)], [Ok(()); 2]);
+}
+
+#[test]
+fn a_jump_of_the_time_of_day_moves_only_the_deadlines_on_that_clock() {
+    let deadline_after_jump = |kind, seconds: i64| {
+        let mut kernel = kernel(0);
+        let thread = kernel.start_process(None);
+        let time = kernel.clock.read(kind) + Duration::from_secs(10);
+        let length = kernel.wait_until(thread, kind, time);
+        kernel.scheduler.time_left(thread, Some(length), Duration::ZERO);
+        kernel.scheduler.park(thread, Wait::Wakeup);
+        kernel.set_clock_offset(seconds * 1_000_000_000);
+        kernel.next_deadline().unwrap().as_secs()
+    };
+    assert_eq!([-100, 4, 100].map(|by| deadline_after_jump(ClockKind::TimeOfDay, by)), [110, 6, 0]);
+    assert_eq!(deadline_after_jump(ClockKind::Monotonic, -100), 10);
 }

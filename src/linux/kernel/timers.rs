@@ -4,7 +4,7 @@
 //!   set ──▶ expires ──▶ the tracer sends its signal, or makes its descriptor readable
 //! ```
 
-use super::Id;
+use super::{Id, clock::Jump};
 use crate::base::table::Table;
 use std::time::Duration;
 
@@ -28,6 +28,8 @@ struct Timer {
     /// An uptime.
     expires_at: Option<Duration>,
     interval: Duration,
+    /// Whether it expires at a time of day, which a jump of the clock moves.
+    follows_time_of_day: bool,
     /// The expirations that the program has not read.
     count: u64,
 }
@@ -45,7 +47,18 @@ impl Timers {
         now: Duration,
     ) {
         let expires_at = delay.map(|delay| now.saturating_add(delay));
-        self.0.insert(id, Timer { expires_at, interval, count: 0 });
+        self.0.insert(id, Timer { expires_at, interval, ..Timer::default() });
+    }
+
+    /// Call it after `set`.
+    pub(crate) fn tie_to_time_of_day(&mut self, id: TimerId) {
+        self.0.get_mut(&id).expect("the timer is set").follows_time_of_day = true;
+    }
+
+    pub(super) fn follow_jump(&mut self, jump: Jump) {
+        for timer in self.0.values_mut().filter(|timer| timer.follows_time_of_day) {
+            timer.expires_at = timer.expires_at.map(|time| jump.shift(time));
+        }
     }
 
     pub(crate) fn setting(&self, id: TimerId, now: Duration) -> Setting {

@@ -7,10 +7,12 @@
 //!   not modelled   refused with the error of a kernel or a file system that lacks it, and reported
 //! ```
 //!
-//! A call that waits is served again from its start whenever its thread wakes.
+//! A call that waits is served again from its start whenever its thread wakes, with the same open files.
 
 mod addresses;
+mod copies;
 mod descriptors;
+mod direct_io;
 mod dispatch;
 mod futexes;
 mod heap;
@@ -28,6 +30,7 @@ mod streams;
 mod supplied;
 mod syncs;
 mod system;
+mod tcp_table;
 mod time;
 mod transfers;
 mod users;
@@ -36,7 +39,7 @@ mod writes;
 use super::{
     Disk, Halt,
     control::Held,
-    descriptors::{Descriptor, Kind, link},
+    descriptors::{Descriptor, Kind, OpenFiles, link},
     files::Files,
     filter,
     inodes::FileKey,
@@ -140,6 +143,7 @@ struct Call<'a, 'd> {
     arguments: Arguments,
     memory: Memory,
     pending: PendingCall,
+    open_files: OpenFiles,
     /// Whether it has only found out that there is nothing to do.
     is_fruitless: bool,
     /// Whether it has done what ends the step, such as completing an answer.
@@ -221,6 +225,7 @@ pub(super) fn serve(
         arguments: state.tracee.arguments(),
         memory: state.tracee.memory(),
         pending: state.call.take().expect("the thread has stopped at a call"),
+        open_files: std::mem::take(&mut state.open_files),
         machine,
         files,
         refusals,
@@ -239,6 +244,9 @@ impl Call<'_, '_> {
         if let Err(Failure::Halt(halt)) = served {
             return Err(halt);
         }
+        if !matches!(served, Err(Failure::Parked)) {
+            self.release_open_files();
+        }
         if matches!(served, Ok(Reply::Gone)) || !self.machine.threads.contains_key(&self.thread) {
             self.log(None);
             return Ok(Turn::Ends);
@@ -247,6 +255,9 @@ impl Call<'_, '_> {
             Err(Failure::Parked) => {
                 let pending = PendingCall { has_waited: true, ..self.pending };
                 self.machine.thread(self.thread).call = Some(pending);
+                if self.machine.model.is_measured() {
+                    self.machine.thread(self.thread).open_files = self.open_files;
+                }
                 return Ok(Turn::Ends);
             }
             Ok(Reply::Pass) => self.pass()?,
@@ -364,19 +375,49 @@ impl Call<'_, '_> {
     }
 
     fn kind(&mut self, descriptor: u64) -> Result<Kind, Errno> {
-        Ok(self.descriptor(descriptor)?.kind)
+        match self.open_files.get(&(descriptor as RawFd)) {
+            Some((kind, _)) => Ok(*kind),
+            None => Ok(self.descriptor(descriptor)?.kind),
+        }
     }
 
     /// Returns the tracer's copy of a descriptor.
     fn copy_of(&mut self, descriptor: u64) -> Result<Rc<Held>, Failure> {
-        if let Some(copy) = &self.descriptor(descriptor)?.copy {
+        let number = descriptor as RawFd;
+        if let Some((_, copy)) = self.open_files.get(&number) {
             return Ok(Rc::clone(copy));
         }
-        let Machine { control, threads, group, .. } = &mut *self.machine;
-        let tracee = &mut threads.get_mut(&self.thread).expect("the thread is alive").tracee;
-        let copy = Rc::new(control.take(tracee, group, descriptor as RawFd)?.ok_or(Errno::EBADF)?);
-        self.descriptor(descriptor)?.copy = Some(Rc::clone(&copy));
+        if self.descriptor(descriptor)?.copy.is_none() {
+            let Machine { control, threads, group, .. } = &mut *self.machine;
+            let tracee = &mut threads.get_mut(&self.thread).expect("the thread is alive").tracee;
+            let copy = control.take(tracee, group, number)?.ok_or(Errno::EBADF)?;
+            self.descriptor(descriptor)?.copy = Some(Rc::new(copy));
+        }
+        let Descriptor { kind, copy, .. } = self.descriptor(descriptor)?;
+        let (kind, copy) = (*kind, copy.clone().expect("it was just copied"));
+        self.open_files.insert(number, (kind, Rc::clone(&copy)));
         Ok(copy)
+    }
+
+    /// Returns an open file of the call, if another thread has closed its descriptor meanwhile.
+    fn closed_file(&self, descriptor: u64) -> Option<Rc<Held>> {
+        let number = descriptor as RawFd;
+        let (_, copy) = self.open_files.get(&number).filter(|_| self.pending.has_waited)?;
+        let known =
+            self.machine.processes.get(&self.process).and_then(|it| it.descriptors.get(&number));
+        let is_open = known.and_then(|it| it.copy.as_ref()).is_some_and(|it| Rc::ptr_eq(it, copy));
+        (!is_open).then(|| Rc::clone(copy))
+    }
+
+    /// Lets go of the call's open files. Returns whether any has lost its descriptor.
+    fn release_open_files(&mut self) -> bool {
+        let has_closed = self.open_files.keys().any(|it| self.closed_file(*it as u64).is_some());
+        self.open_files.clear();
+        if has_closed {
+            self.machine.may_have_closed = true;
+            self.wake_io();
+        }
+        has_closed
     }
 
     /// Returns the real path of a descriptor, or a text such as `pipe:[7]`.

@@ -55,6 +55,10 @@ pub(super) struct Descriptor {
 
 pub(super) type Descriptors = Table<RawFd, Descriptor>;
 
+/// The files that one call uses, by the numbers that they had at its start. As on Linux, a call that waits
+/// keeps them, although another thread closes or reuses a number.
+pub(super) type OpenFiles = Table<RawFd, (Kind, Rc<Held>)>;
+
 /// The state of an open file description.
 pub(super) struct Description {
     pub(super) position: u64,

@@ -76,8 +76,9 @@ const CONDITIONAL: Calls = calls! {
 const TRAPPED: Calls = calls! {
     SYS_socket SYS_bind SYS_listen SYS_connect SYS_sendmmsg SYS_recvmmsg SYS_kill SYS_tkill SYS_tgkill
     SYS_rt_sigqueueinfo SYS_rt_tgsigqueueinfo SYS_signalfd SYS_signalfd4 SYS_timerfd_create
-    SYS_timer_create SYS_timer_settime SYS_timer_gettime SYS_timer_delete SYS_clone3 SYS_rseq
-    SYS_shmget SYS_shmat SYS_shmdt SYS_shmctl SYS_semget SYS_msgget SYS_mq_open SYS_setsid SYS_setpgid
+    SYS_timer_create SYS_timer_settime SYS_timer_gettime SYS_timer_delete SYS_timer_getoverrun
+    SYS_clone3 SYS_rseq SYS_setsid SYS_setpgid
+    SYS_shmget SYS_shmat SYS_shmdt SYS_shmctl SYS_semget SYS_msgget SYS_mq_open
     SYS_splice SYS_tee SYS_vmsplice SYS_openat2 SYS_getdents SYS_ptrace SYS_process_vm_readv
     SYS_process_vm_writev SYS_personality SYS_unshare SYS_setns SYS_mount SYS_chroot
     SYS_userfaultfd SYS_perf_event_open SYS_bpf SYS_futex_waitv SYS_adjtimex SYS_clock_settime

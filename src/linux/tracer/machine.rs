@@ -17,7 +17,7 @@ use super::{
     alarm::{Alarm, Ringing},
     channels::{Channels, Object},
     control::{Control, Held},
-    descriptors::Descriptors,
+    descriptors::{Descriptors, OpenFiles},
     files::Files,
     filter,
     inodes::FileKey,
@@ -42,7 +42,7 @@ use crate::{
 };
 use nix::{libc::c_int, unistd::Pid};
 use rustix::io::Errno;
-use signals::{Notification, Origin, SignalFile};
+use signals::{Origin, PosixTimer, SignalFile};
 use slices::Slices;
 use std::{
     os::fd::BorrowedFd,
@@ -100,6 +100,8 @@ pub(super) struct PendingCall {
 pub(super) struct Thread {
     pub(super) tracee: Tracee,
     pub(super) call: Option<PendingCall>,
+    /// Those of its call, while that waits.
+    pub(super) open_files: OpenFiles,
     /// The signal that it gets when it resumes, or 0.
     signal: c_int,
     /// Whether Linux may hold a signal for it.
@@ -119,6 +121,7 @@ impl Thread {
         Self {
             tracee,
             call: None,
+            open_files: OpenFiles::new(),
             signal: 0,
             is_signalled: true,
             clear_address: 0,
@@ -141,7 +144,7 @@ pub(super) struct Process {
     /// The mask of the signals that other processes have sent it.
     sent_signals: u64,
     /// Its POSIX timers, by their numbers.
-    pub(super) timers: Table<i32, (ClockKind, Option<Notification>)>,
+    pub(super) timers: Table<i32, PosixTimer>,
 }
 
 impl Process {
@@ -198,6 +201,8 @@ pub(super) struct Machine {
     pub(super) has_answered: bool,
     /// Whether the program uses `inotify`, so that a change of a file can end a wait.
     pub(super) watches_files: bool,
+    /// Whether it has opened or written a file with `O_DIRECT`.
+    pub(super) uses_direct_io: bool,
     /// Whether a thread was stopped in a computation, so that the run may not repeat.
     pub(super) has_preempted: bool,
     has_root_executed: bool,
@@ -229,7 +234,7 @@ impl Machine {
             pages,
             input: Some(input),
             output,
-            channels: Channels::default(),
+            channels: Channels::new()?,
             unaccepted: Table::new(),
             timer_files: Table::new(),
             signal_files: Table::new(),
@@ -241,6 +246,7 @@ impl Machine {
             log: Vec::new(),
             has_answered: false,
             watches_files: false,
+            uses_direct_io: false,
             has_preempted: false,
             has_root_executed: false,
             traces_deferred_calls: false,
@@ -308,6 +314,7 @@ impl Machine {
                 surroundings.alarm.set(self.group.leader(), surroundings.limit);
             }
             input = self.send(input)?;
+            self.kernel.sockets.tcp.set_time(self.kernel.clock.uptime());
             self.expire_timers()?;
 
             if let Some(thread) = self.kernel.scheduler.next(self.now()) {
@@ -383,13 +390,7 @@ impl Machine {
                 TimerId::Alarm(process) => {
                     self.send_signal(process, None, nix::libc::SIGALRM, Origin::KERNEL)?;
                 }
-                TimerId::Posix(process, number) => {
-                    let timer = self.process(process).timers.get(&number);
-                    if let Some(Notification { signal, thread, origin }) = timer.and_then(|it| it.1)
-                    {
-                        self.send_signal(process, thread, signal, origin)?;
-                    }
-                }
+                TimerId::Posix(process, number) => self.notify_of_timer(process, number)?,
                 TimerId::Descriptor(number) => self.show_input(Object::Timer(number), true, None),
             }
         }

@@ -130,6 +130,10 @@ impl Cluster {
                 if !self.has_sent_reset_since(sent_before) {
                     self.note_segment(parcel, &segment, false, hosts);
                     self.note_contact(parcel, &segment);
+                    if segment.is_acknowledged_implicitly() && hosts.cuts_way_back(parcel) {
+                        self.follow_engine(parcel.from, hosts);
+                        self.step(parcel.from, HostAction::TakeBack(&segment), hosts);
+                    }
                 }
             }
             HostEvent::Lost(parcel) => {

@@ -5,7 +5,7 @@
 //! ```
 
 use super::{
-    Address, Family, SocketId, Sockets, State, Transport,
+    Address, Family, SocketId, Sockets, State,
     stream::{Peer, Stream},
 };
 use crate::{
@@ -32,27 +32,34 @@ impl Sockets {
             return Err(Error::NetworkUnreachable);
         };
         let connection = self.tcp.open(local, remote);
-        self.attach(id, connection, State::Connecting(connection));
+        self.attach(id, connection);
         Ok(())
     }
 
-    fn attach(&mut self, id: SocketId, connection: ConnectionId, state: State) {
+    fn attach(&mut self, id: SocketId, connection: ConnectionId) {
         self.by_connection.insert(connection, id);
         self.tcp.set_timeouts(connection, self.get(id).options.timeouts);
-        self.get_mut(id).state = state;
+        self.get_mut(id).state = State::Connecting(connection);
         self.changed.insert(id);
     }
 
-    pub(crate) fn is_connecting(&self, id: SocketId) -> bool {
+    fn begin_stream(&mut self, id: SocketId, connection: ConnectionId) {
+        self.get_mut(id).state = State::Connected(self.new_stream(id, Peer::Remote(connection)));
+        self.tcp.set_window(connection, self.window(id));
+    }
+
+    pub(super) fn is_connecting(&self, id: SocketId) -> bool {
         matches!(self.get(id).state, State::Connecting(_))
     }
 
-    pub(crate) fn set_timeouts(&mut self, id: SocketId, timeouts: Timeouts) {
+    /// Call it after each change of a socket's options.
+    pub(crate) fn apply_options(&mut self, id: SocketId, timeouts: Timeouts) {
         self.get_mut(id).options.timeouts = timeouts;
         if let State::Connecting(connection)
         | State::Connected(Stream { peer: Peer::Remote(connection), .. }) = self.get(id).state
         {
             self.tcp.set_timeouts(connection, timeouts);
+            self.tcp.set_window(connection, self.window(id));
         }
     }
 
@@ -73,7 +80,7 @@ impl Sockets {
     }
 
     pub(crate) fn receive_segment(&mut self, segment: &Segment) {
-        let is_listening = self.listener_at(&Address::Ip(segment.to.into())).is_some();
+        let is_listening = self.listener_at(&Address::Ip(segment.to.into()), 0).is_some();
         self.tcp.receive(segment, is_listening);
         self.apply_notices();
     }
@@ -93,7 +100,7 @@ impl Sockets {
             self.changed.insert(id);
             let socket = self.get_mut(id);
             match (notice, &mut socket.state) {
-                (Notice::Established, state) => *state = State::Connected(remote(connection)),
+                (Notice::Established, _) => self.begin_stream(id, connection),
                 (Notice::Bytes(bytes), State::Connected(stream)) => {
                     stream.inbox.extend(bytes);
                     socket.arrivals += 1;
@@ -113,21 +120,16 @@ impl Sockets {
     fn queue_incoming(&mut self, connection: ConnectionId) {
         let (local, remote_address) = self.tcp.addresses(connection);
         let local = Address::Ip(local.into());
-        let listener = self.listener_at(&local).expect("only a listener accepts");
-        let family = self.get(listener).family;
-        assert!(family != Family::Unix, "a Unix socket has no port");
-        let options = self.get(listener).options.clone();
+        let listener =
+            self.listener_at(&local, connection.number).expect("only a listener accepts");
+        assert!(self.get(listener).family != Family::Unix, "a Unix socket has no port");
 
-        let id = self.open(family, Transport::Stream);
+        let id = self.open_accepted(listener);
         let socket = self.get_mut(id);
-        socket.options = options;
         socket.local = Some(local);
         socket.remote = Some(Address::Ip(remote_address.into()));
-        self.attach(id, connection, State::Connected(remote(connection)));
+        self.attach(id, connection);
+        self.begin_stream(id, connection);
         self.enqueue(listener, id);
     }
-}
-
-fn remote(connection: ConnectionId) -> Stream {
-    Stream { peer: Peer::Remote(connection), ..Stream::default() }
 }

@@ -10,14 +10,20 @@ use crate::{
     engine::api::host_tracer::{Body, ConnectionId, Segment},
     linux::kernel::Error,
 };
-use std::{collections::BTreeMap, net::SocketAddrV4, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    net::SocketAddrV4,
+    time::Duration,
+};
 
 /// The first wait before a retransmission, and the number of them after which Linux gives up.
 const DATA_RETRIES: (Duration, u32) = (Duration::from_millis(200), 15);
 const CONNECT_RETRIES: (Duration, u32) = (Duration::from_secs(1), 6);
 const RETRANSMISSION_WAIT_MAX: Duration = Duration::from_secs(120);
 /// A writer needs a third of the window, so the reader may keep less than that to itself.
-const UNANNOUNCED_BYTES_MAX: u64 = WINDOW_BYTES as u64 / 4;
+const UNANNOUNCED_BYTES_MAX: u64 = 32 << 10;
+/// Linux's initial congestion window, in segments.
+const UNACKNOWLEDGED_MAX: usize = 10;
 /// A blocked writer asks whether its peer still knows the connection, as Linux probes a zero window.
 const WINDOW_PROBES: Keepalive =
     Keepalive { idle: Duration::from_secs(1), interval: Duration::from_secs(8), probes_max: 115 };
@@ -54,6 +60,7 @@ struct Input {
     /// The segments that wait for an earlier one, by their offset.
     early: BTreeMap<u64, Body>,
     is_finished: bool,
+    is_refused: bool,
     consumed: u64,
     /// The value of `consumed` that the peer has been told.
     announced: u64,
@@ -63,16 +70,22 @@ pub(super) struct Connection {
     id: ConnectionId,
     /// The local and the remote one.
     pub(super) addresses: (SocketAddrV4, SocketAddrV4),
-    phase: Phase,
+    pub(super) phase: Phase,
     pub(super) timeouts: Timeouts,
     input: Input,
 
+    /// The most that may be written and not delivered.
+    window: usize,
     written: u64,
     /// The number of those bytes that the peer's program is known to have read.
     delivered: u64,
     has_finished: bool,
     lost: Vec<Segment>,
     retransmits_at: Duration,
+    /// The segments of the stream that have been taken back, by their offset, each with its first time.
+    unacknowledged: BTreeMap<u64, Duration>,
+    /// The later ones, which wait for their acknowledgement.
+    held: VecDeque<Body>,
 
     heard_at: Duration,
     /// The number of probes since then, and the time of the last.
@@ -94,11 +107,14 @@ impl Connection {
             phase,
             timeouts: Timeouts::default(),
             input: Input::default(),
+            window: WINDOW_BYTES,
             written: 0,
             delivered: 0,
             has_finished: false,
             lost: Vec::new(),
             retransmits_at: Duration::ZERO,
+            unacknowledged: BTreeMap::new(),
+            held: VecDeque::new(),
             heard_at: Duration::ZERO,
             probes: (0, Duration::ZERO),
             outgoing: Vec::new(),
@@ -146,14 +162,33 @@ impl Connection {
     pub(super) fn room(&self) -> usize {
         match self.phase {
             Phase::Connecting => 0,
-            _ => WINDOW_BYTES - (self.written - self.delivered) as usize,
+            _ => self.window.saturating_sub((self.written - self.delivered) as usize),
+        }
+    }
+
+    pub(super) fn set_window(&mut self, bytes: usize) {
+        assert!(3 * UNANNOUNCED_BYTES_MAX < bytes as u64, "a reader that keeps up frees a writer");
+        self.window = bytes;
+    }
+
+    pub(super) fn undelivered_bytes(&self) -> usize {
+        self.lost.iter().map(|segment| &segment.body).chain(&self.held).map(Body::length).sum()
+    }
+
+    /// Sends the segments of the stream that the missing acknowledgements allow.
+    fn send_held(&mut self, now: Duration) {
+        while self.unacknowledged.len() < UNACKNOWLEDGED_MAX
+            && let Some(body) = self.held.pop_front()
+        {
+            self.send(body, now);
         }
     }
 
     pub(super) fn write(&mut self, bytes: &[u8], now: Duration) {
         assert!(self.phase == Phase::Open && !self.has_finished, "only an open stream is written");
         assert!(bytes.len() <= self.room(), "a write fits into the window");
-        self.send(Body::Data(self.written, bytes.into()), now);
+        self.held.push_back(Body::Data(self.written, bytes.into()));
+        self.send_held(now);
         self.written += bytes.len() as u64;
     }
 
@@ -168,15 +203,21 @@ impl Connection {
 
     pub(super) fn finish(&mut self, now: Duration) {
         if self.phase == Phase::Open && !std::mem::replace(&mut self.has_finished, true) {
-            self.send(Body::Finish(self.written), now);
+            self.held.push_back(Body::Finish(self.written));
+            self.send_held(now);
         }
+    }
+
+    pub(super) fn refuse_input(&mut self, now: Duration) {
+        self.input.is_refused = true;
+        self.finish(now);
     }
 
     pub(super) fn close(&mut self, aborts: bool, now: Duration) {
         match self.phase {
             Phase::Open if aborts => self.reset(now),
             Phase::Open => {
-                self.finish(now);
+                self.refuse_input(now);
                 self.phase = Phase::Orphaned;
             }
             Phase::Connecting => self.end(),
@@ -187,6 +228,8 @@ impl Connection {
     pub(super) fn end(&mut self) {
         self.phase = Phase::Ended;
         self.lost = Vec::new();
+        self.unacknowledged.clear();
+        self.held = VecDeque::new();
     }
 
     fn reset(&mut self, now: Duration) {
@@ -219,12 +262,23 @@ impl Connection {
             (_, Body::Connect) => self.answer(segment, Body::Accept, now),
             (_, Body::Probe) => self.send(Body::ProbeAnswer, now),
             // No program will read these bytes.
-            (Phase::Orphaned, Body::Data(offset, _)) if self.input.received <= *offset => {
+            (_, Body::Data(offset, _))
+                if self.input.is_refused && self.input.received <= *offset =>
+            {
                 self.answer(segment, Body::Reset, now);
-                self.end();
+                self.fail(Error::ConnectionReset);
             }
-            (Phase::Open, Body::Data(offset, _) | Body::Finish(offset)) => {
-                self.assemble(*offset, body);
+            (phase, Body::Data(offset, _) | Body::Finish(offset)) => {
+                if phase == Phase::Open {
+                    self.assemble(*offset, body);
+                }
+                if 0 < segment.retransmissions {
+                    self.answer(segment, Body::Acknowledgement(*offset), now);
+                }
+            }
+            (_, Body::Acknowledgement(offset)) => {
+                self.unacknowledged.remove(offset);
+                self.send_held(now);
             }
             (Phase::Open, Body::Window(delivered)) if self.delivered < *delivered => {
                 self.delivered = *delivered;
@@ -259,7 +313,7 @@ impl Connection {
     pub(super) fn take_back(&mut self, segment: &Segment, now: Duration) {
         let is_sent_again = match segment.body {
             Body::Connect => self.phase == Phase::Connecting,
-            Body::Reset | Body::Probe | Body::ProbeAnswer => false,
+            Body::Acknowledgement(_) | Body::Reset | Body::Probe | Body::ProbeAnswer => false,
             _ => self.phase != Phase::Ended,
         };
         // The network may lose several copies of one segment.
@@ -273,28 +327,33 @@ impl Connection {
         if most.is_none_or(|most| most < segment.retransmissions) {
             self.retransmits_at = now + wait;
         }
+        if let Body::Data(offset, _) | Body::Finish(offset) = segment.body {
+            self.unacknowledged.insert(offset, from_simulated(segment.first_sent_at));
+        }
         self.lost.push(Segment { answered: None, ..segment.clone() });
     }
 
-    /// Returns the time at which `TCP_USER_TIMEOUT` gives up on the lost segments.
+    /// Returns the time at which `TCP_USER_TIMEOUT` gives up on the oldest unacknowledged segment.
     fn user_deadline(&self) -> Option<Duration> {
         let timeout = self.timeouts.user?;
-        let oldest = self.lost.iter().map(|segment| segment.first_sent_at).min()?;
-        Some(from_simulated(oldest) + timeout)
+        let lost = self.lost.iter().map(|segment| from_simulated(segment.first_sent_at));
+        Some(lost.chain(self.unacknowledged.values().copied()).min()? + timeout)
     }
 
     fn probing(&self) -> Option<Keepalive> {
         match self.phase {
-            Phase::Open if self.room() < WINDOW_BYTES / 3 => Some(WINDOW_PROBES),
+            Phase::Open if self.room() < self.window / 3 => Some(WINDOW_PROBES),
             Phase::Open => self.timeouts.keepalive,
             _ => None,
         }
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
-        if !self.lost.is_empty() {
-            return Some(self.retransmits_at.min(self.user_deadline().unwrap_or(Duration::MAX)));
-        }
+        let next = if self.lost.is_empty() { self.next_probe() } else { Some(self.retransmits_at) };
+        next.into_iter().chain(self.user_deadline()).min()
+    }
+
+    fn next_probe(&self) -> Option<Duration> {
         let Keepalive { idle, interval, .. } = self.probing()?;
         Some(match self.probes {
             (0, _) => self.heard_at + idle,
@@ -304,13 +363,18 @@ impl Connection {
 
     /// Handles the deadline, which must be due.
     pub(super) fn expire(&mut self, now: Duration) {
-        if self.lost.is_empty() { self.probe(now) } else { self.retransmit(now) }
+        if self.user_deadline().is_some_and(|deadline| deadline <= now) {
+            self.fail(Error::TimedOut);
+        } else if self.lost.is_empty() {
+            self.probe(now);
+        } else {
+            self.retransmit(now);
+        }
     }
 
     fn retransmit(&mut self, now: Duration) {
         let (_, retransmissions_max) = self.retries();
-        let is_overdue = self.user_deadline().is_some_and(|deadline| deadline <= now);
-        if is_overdue || self.lost.iter().any(|it| retransmissions_max <= it.retransmissions) {
+        if self.lost.iter().any(|it| retransmissions_max <= it.retransmissions) {
             return self.fail(Error::TimedOut);
         }
         for mut segment in std::mem::take(&mut self.lost) {

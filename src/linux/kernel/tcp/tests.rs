@@ -129,6 +129,9 @@ impl Network {
         let (_, sender, segment) = self.in_flight.remove(index);
         if self.loss_percent <= self.below(100) && self.muted != Some(sender) {
             self.ends[1 - sender].tcp.receive(&segment, self.is_listening);
+            if self.muted == Some(1 - sender) && segment.is_acknowledged_implicitly() {
+                self.ends[sender].tcp.take_back(&segment);
+            }
         } else if !self.hides_losses {
             self.ends[sender].tcp.take_back(&segment);
             if let Some(answered) = &segment.answered {
@@ -165,6 +168,7 @@ fn breach(seed: u64, hides_losses: bool) -> Option<&'static str> {
                 network.ends[side].tcp.finish(network.id);
                 network.ends[side].has_finished = true;
             }
+            9 => network.muted = [None, None, Some(side)][network.below(3) as usize],
             8 => {
                 let length = network.below(1000);
                 network.run(Duration::from_secs(length));
@@ -178,6 +182,7 @@ fn breach(seed: u64, hides_losses: bool) -> Option<&'static str> {
         network.run(Duration::from_millis(pause));
     }
     network.loss_percent = 0;
+    network.muted = None;
     network.run(Duration::from_secs(300));
 
     let has_error = network.ends.iter().any(|end| end.error.is_some());
@@ -232,6 +237,29 @@ fn lost_bytes_time_out_as_on_linux() {
         network.run(Duration::from_secs(2000));
         assert_eq!(network.error(CLIENT), Some((Error::TimedOut, seconds)));
     }
+}
+
+#[test]
+fn without_a_way_back_ten_segments_stall_the_sender_and_the_first_starts_its_timeout() {
+    let send_heartbeats = |user| {
+        let mut network = Network { muted: Some(SERVER), ..Network::connected() };
+        network.ends[CLIENT].tcp.set_timeouts(network.id, Timeouts { user, keepalive: None });
+        for _ in 0..40 {
+            network.write(CLIENT, 1);
+            network.run(Duration::from_millis(100));
+        }
+        network
+    };
+    assert_eq!(
+        send_heartbeats(Some(Duration::from_secs(2))).error(CLIENT),
+        Some((Error::TimedOut, 2))
+    );
+
+    let mut network = send_heartbeats(None);
+    assert_eq!(network.ends[SERVER].received.len(), 10);
+    network.muted = None;
+    network.run(Duration::from_secs(10));
+    assert_eq!((network.ends[SERVER].received.len(), network.error(CLIENT)), (40, None));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::linux::tracer::{
     filter::{TRACED_FCNTLS, TRACED_IOCTLS},
     launch::FIRST_HIDDEN,
     machine::Machine,
+    tracees::Arguments,
 };
 use nix::unistd::Pid;
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
@@ -24,6 +25,8 @@ use std::{
 
 /// A hint about the lifetime of data, which a disk may ignore.
 const F_SET_RW_HINT: c_int = 1036;
+/// Like `SIOCOUTQ`, without the bytes that are on their way.
+const SIOCOUTQNSD: u32 = 0x894b;
 /// The second byte of the requests for terminals.
 const TERMINAL_REQUEST: u32 = b'T' as u32;
 
@@ -42,15 +45,39 @@ impl Call<'_, '_> {
         if flags & libc::O_NONBLOCK != 0 {
             fcntl_setfl(&end, OFlags::NONBLOCK)?;
         }
-        let Machine { control, threads, group, .. } = &mut *self.machine;
-        let tracee = &mut threads.get_mut(&self.thread).expect("the thread is alive").tracee;
-        let given = control.give(tracee, group, end.as_fd(), flags & libc::O_CLOEXEC != 0)?;
+        let given = self.give(&end, flags & libc::O_CLOEXEC != 0)?;
         self.machine.may_have_closed |= given.is_none();
         let number = given.ok_or(Errno::EMFILE)?;
         let descriptor =
             Descriptor { copy: Some(Rc::new(end)), ..Descriptor::new(Kind::Channel(object)) };
         self.machine.process(self.process).descriptors.insert(number, descriptor);
         Ok(number as u64)
+    }
+
+    /// Returns `None` if the process has too many descriptors.
+    fn give(&mut self, file: &Held, closes_on_exec: bool) -> Result<Option<RawFd>, Failure> {
+        let Machine { control, threads, group, .. } = &mut *self.machine;
+        let tracee = &mut threads.get_mut(&self.thread).expect("the thread is alive").tracee;
+        Ok(control.give(tracee, group, file.as_fd(), closes_on_exec)?)
+    }
+
+    /// Runs the call on the open file that its first argument has named at its start.
+    pub(super) fn run_on_open_file(&mut self, mut arguments: Arguments) -> Result<i64, Failure> {
+        let Some(file) = self.closed_file(arguments[0]) else {
+            return Ok(self.run_changed(arguments)?);
+        };
+        arguments[0] = self.give(&file, true)?.ok_or(Errno::EMFILE)? as u64;
+        let result = self.run_changed(arguments)?;
+        self.run_other(libc::SYS_close, [arguments[0], 0, 0, 0, 0, 0])?;
+        Ok(result)
+    }
+
+    /// Leaves such a call to Linux.
+    pub(super) fn pass_on_open_file(&mut self) -> Served {
+        match self.closed_file(self.arguments[0]) {
+            None => Ok(Reply::Pass),
+            Some(_) => value(self.run_on_open_file(self.arguments)?),
+        }
     }
 
     /// Opens a timer or a signal file, which is never writable.
@@ -69,6 +96,7 @@ impl Call<'_, '_> {
     pub(super) fn forget(&mut self, first: RawFd, last: RawFd) {
         let descriptors = &mut self.machine.process(self.process).descriptors;
         descriptors.retain(|number, _| !(first..=last).contains(number));
+        self.open_files.retain(|number, _| !(first..=last).contains(number));
         self.machine.may_have_closed = true;
         self.wake_io();
     }
@@ -167,11 +195,19 @@ impl Call<'_, '_> {
                 self.memory.write_u32(argument, count as u32)?;
                 return DONE;
             }
+            if request == libc::TIOCOUTQ as u32 || request == SIOCOUTQNSD {
+                let count = self.machine.kernel.sockets.status(socket).unsent;
+                self.memory.write_u32(argument, count as u32)?;
+                return DONE;
+            }
             if let Some(served) = self.describe_interface(request, argument) {
                 return served;
             }
         }
         match request {
+            _ if request == libc::TIOCOUTQ as u32 && self.socket(descriptor).is_ok() => {
+                self.refuse("`SIOCOUTQ` on a Unix socket", Errno::ENOTTY)
+            }
             _ if TRACED_IOCTLS.contains(&request.cast_signed()) => Ok(Reply::Pass),
             // No descriptor is a terminal, and ext4 cannot clone a file.
             _ if request >> 8 & 0xff == TERMINAL_REQUEST => Err(Errno::ENOTTY.into()),

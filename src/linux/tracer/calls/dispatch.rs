@@ -7,6 +7,7 @@
 #![expect(non_upper_case_globals, reason = "the names of the C library")]
 
 use super::{
+    copies::CopyArgument,
     locations::{
         LastLink::{self, Followed, Unfollowed},
         PathArgument,
@@ -42,6 +43,7 @@ impl Call<'_, '_> {
         // The path in an argument, which starts at the current folder or at the preceding argument.
         let path = |index| PathArgument { base: HERE, index };
         let path_at = |index: usize| PathArgument { base: self.arguments[index - 1], index };
+        let end = |descriptor, offset| CopyArgument { descriptor, offset };
         match self.number {
             // Bytes.
             SYS_read | SYS_readv | SYS_pread64 | SYS_preadv | SYS_preadv2 | SYS_recvfrom
@@ -52,8 +54,8 @@ impl Call<'_, '_> {
             SYS_truncate => self.truncate_path(path(0), b),
             SYS_fallocate => self.allocate(a, b as c_int, (c, d)),
             SYS_mmap => self.map(e, c as c_int, d as c_int),
-            SYS_sendfile => self.copy("`sendfile`", b, a),
-            SYS_copy_file_range => self.copy("`copy_file_range`", a, c),
+            SYS_sendfile => self.copy([end(b, c), end(a, 0)], d, 0),
+            SYS_splice | SYS_copy_file_range => self.copy([end(a, b), end(c, d)], e, f as u32),
 
             // Syncs.
             SYS_fsync | SYS_fdatasync => self.sync(a),
@@ -167,7 +169,7 @@ impl Call<'_, '_> {
             SYS_timer_settime => self.set_posix_timer(a as i32, b as c_int, c, d),
             SYS_timer_gettime => self.set_posix_timer(a as i32, 0, 0, b),
             SYS_timer_delete => self.delete_timer(a as i32),
-            SYS_timer_getoverrun => DONE,
+            SYS_timer_getoverrun => self.count_overruns(a as i32),
             SYS_futex => self.futex(),
 
             // Processes.

@@ -58,7 +58,8 @@ impl Call<'_, '_> {
             return Ok(None);
         }
         let time = self.memory.read_timeout(self.arguments[3], Fraction::Nanos)?;
-        Ok(time.map(|time| clock.map_or(time, |it| self.machine.kernel.clock.wait_until(it, time))))
+        let kernel = &mut self.machine.kernel;
+        Ok(time.map(|time| clock.map_or(time, |it| kernel.wait_until(self.thread, it, time))))
     }
 
     fn wait_on_futex(&mut self, bits: u32, clock: Option<ClockKind>) -> Served {

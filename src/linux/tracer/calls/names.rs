@@ -78,6 +78,7 @@ impl Call<'_, '_> {
         if let Some(descriptor) = self.pending.opened {
             return self.await_writer(descriptor, flags);
         }
+        self.machine.uses_direct_io |= flags & libc::O_DIRECT != 0;
         let location = self.locate_opened(path, flags)?;
         let is_missing_or_link = location.kind.is_none_or(|kind| kind.is_symlink());
         if is_missing_or_link && !is_changed_by_opening(&location, flags) {

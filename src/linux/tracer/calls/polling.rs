@@ -28,10 +28,21 @@ pub(super) fn events_of(descriptor: &impl AsFd, wanted: PollFlags) -> Result<Pol
 impl Call<'_, '_> {
     fn events(&mut self, descriptor: u64, wanted: PollFlags) -> Result<PollFlags, Failure> {
         match self.copy_of(descriptor) {
+            Ok(_) if self.is_unconnected(descriptor)? => {
+                Ok(wanted & PollFlags::OUT | PollFlags::HUP)
+            }
             Ok(copy) => events_of(&copy, wanted),
             Err(Failure::Error(Errno::EBADF)) => Ok(PollFlags::NVAL),
             Err(failure) => Err(failure),
         }
+    }
+
+    /// No channel shows such a socket as Linux does, because none could stop being hung up.
+    fn is_unconnected(&mut self, descriptor: u64) -> Result<bool, Errno> {
+        let Kind::Channel(Object::Socket(socket)) = self.kind(descriptor)? else {
+            return Ok(false);
+        };
+        Ok(self.machine.kernel.sockets.get(socket).is_unconnected())
     }
 
     pub(super) fn poll(
@@ -58,6 +69,10 @@ impl Call<'_, '_> {
         }
         if ready == 0 {
             self.wait_with_mask(Wait::Io, timeout, mask)?;
+        }
+        // After its wait, Linux looks the numbers up again.
+        if self.release_open_files() {
+            return self.poll(array, count, timeout, mask);
         }
         self.memory.write(array, &entries)?;
         value(ready)

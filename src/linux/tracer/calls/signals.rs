@@ -142,7 +142,7 @@ impl Call<'_, '_> {
         }
         let bytes = self.memory.read(result, size_of::<SignalInfo>())?;
         let mut info = bytes.try_into().expect("it has the length that was asked for");
-        self.machine.reveal(&mut info);
+        self.machine.reveal(self.process, &mut info);
         Ok(Some(info))
     }
 

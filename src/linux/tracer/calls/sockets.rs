@@ -18,7 +18,7 @@ use crate::linux::{
     kernel::{
         Error,
         sockets::{
-            Family, SocketId, Transport,
+            Family, Socket, SocketId, Transport,
             address::{Address, UnixName},
         },
     },
@@ -153,6 +153,7 @@ impl Call<'_, '_> {
             sockets.bind(socket, Address::Ip(wildcard(family)))?;
         }
         sockets.listen(socket)?;
+        sockets.get_mut(socket).process = Some(self.process);
         self.refusals.note_listener(sockets.get(socket).local.as_ref().expect("it is bound"));
         let copy = self.copy_of(descriptor)?;
         self.show(socket, &copy);
@@ -161,9 +162,7 @@ impl Call<'_, '_> {
 
     pub(super) fn connect(&mut self, descriptor: u64, address: u64, length: u32) -> Served {
         let socket = self.socket(descriptor)?.ok_or(Errno::EISCONN)?;
-        let state = self.machine.kernel.sockets.get(socket);
-        let family = state.family;
-        let transport = state.transport;
+        let Socket { family, transport, .. } = *self.machine.kernel.sockets.get(socket);
         // A `connect` to `AF_UNSPEC` disconnects a UDP socket.
         if transport == Transport::Datagrams && self.memory.read(address, 2)? == [0, 0] {
             self.machine.kernel.sockets.disconnect(socket);
@@ -175,59 +174,65 @@ impl Call<'_, '_> {
         {
             name.file = Some(self.find_socket_file(name)?);
         }
-        if self.pending.has_waited {
-            return self.await_connection(descriptor, socket);
+        if let Some(served) = self.report_attempt(descriptor, socket) {
+            return served;
         }
-        if self.machine.kernel.sockets.has_failed(socket) {
+        if self.machine.kernel.sockets.get(socket).is_unconnected()
+            && self.machine.channels.has_hung_up(Object::Socket(socket))
+        {
             self.renew_channel(descriptor, socket)?;
         }
-
-        let copy = self.copy_of(descriptor)?;
-        let is_in_background =
-            family != Family::Unix && transport == Transport::Stream && !blocks(&copy)?;
-        let result = self.machine.kernel.sockets.connect(socket, address.clone());
-        match result {
-            Ok(Some(server)) if family == Family::Unix => {
-                let end =
-                    self.machine.channels.join(Object::Socket(socket), Object::Socket(server))?;
-                self.machine.unaccepted.insert(server, end);
-            }
-            Err(Error::ConnectionRefused | Error::NetworkUnreachable)
-                if transport != Transport::Datagrams
-                    && !self.machine.kernel.sockets.host.is_in_cluster(&address) =>
-            {
-                self.refusals.note_unreached(&address);
-            }
-            _ => {}
-        }
-        if is_in_background && result == Err(Error::ConnectionRefused) {
-            self.machine.kernel.sockets.fail_in_background(socket, Error::ConnectionRefused);
-        }
-        self.show(socket, &copy);
-        match result {
-            Ok(_) | Err(Error::ConnectionRefused) if is_in_background => {
-                Err(Errno::EINPROGRESS.into())
-            }
-            Ok(_) | Err(Error::AlreadyConnecting) if !is_in_background => {
-                self.await_connection(descriptor, socket)
-            }
-            other => other.map(|_| Reply::Value(0)).map_err(Failure::from),
-        }
+        self.begin_connecting(descriptor, socket, &address)
     }
 
-    /// Blocks a `connect` until the other host has answered.
-    fn await_connection(&mut self, descriptor: u64, socket: SocketId) -> Served {
+    fn begin_connecting(&mut self, descriptor: u64, socket: SocketId, address: &Address) -> Served {
+        let copy = self.copy_of(descriptor)?;
         let sockets = &mut self.machine.kernel.sockets;
-        if sockets.is_connecting(socket) {
-            self.wait(Wait::Io, self.timeout(socket, libc::SO_SNDTIMEO))?;
+        let is_tcp = sockets.get(socket).is_tcp();
+        let has_connections = sockets.get(socket).transport != Transport::Datagrams;
+        sockets.get_mut(socket).process = Some(self.process);
+        let result = sockets.connect(socket, address.clone());
+        if matches!(result, Err(Error::ConnectionRefused | Error::NetworkUnreachable))
+            && has_connections
+            && !sockets.host.is_in_cluster(address)
+            && !sockets.is_bound_at(address)
+        {
+            self.refusals.note_unreached(address);
+        }
+        let is_in_background = is_tcp && !blocks(&copy)?;
+        match result {
+            Ok(Some(server)) if !is_tcp => {
+                let channels = &mut self.machine.channels;
+                let end = channels.join(Object::Socket(socket), Object::Socket(server))?;
+                self.machine.unaccepted.insert(server, end);
+            }
+            Ok(_) if is_tcp => sockets.begin_attempt(socket),
+            Ok(_) => {}
+            Err(error @ Error::ConnectionRefused) if is_in_background => {
+                sockets.begin_attempt(socket);
+                sockets.fail_in_background(socket, error);
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.show(socket, &copy);
+        if is_in_background {
             return Err(Errno::EINPROGRESS.into());
         }
-        if !sockets.has_failed(socket) {
-            return DONE;
-        }
-        let error = sockets.leave_failure(socket);
-        self.renew_channel(descriptor, socket)?;
-        Err(error.into())
+        self.report_attempt(descriptor, socket).unwrap_or(DONE)
+    }
+
+    /// Returns the result of a `connect` that has begun, or waits for it if the socket blocks.
+    fn report_attempt(&mut self, descriptor: u64, socket: SocketId) -> Option<Served> {
+        let result = self.machine.kernel.sockets.take_attempt(socket)?;
+        Some(self.copy_of(descriptor).and_then(|copy| {
+            self.show(socket, &copy);
+            if result == Err(Error::AlreadyConnecting) && blocks(&copy)? {
+                self.wait(Wait::Io, self.timeout(socket, libc::SO_SNDTIMEO))?;
+                return Err(Errno::EINPROGRESS.into());
+            }
+            result?;
+            DONE
+        }))
     }
 
     /// Returns the number of the file at a path.
@@ -335,6 +340,10 @@ impl Call<'_, '_> {
 
     fn send_bytes(&mut self, socket: SocketId, copy: &Held, transfer: &Transfer) -> Served {
         loop {
+            // The next call reports the error.
+            if 0 < self.pending.transferred && self.machine.kernel.sockets.has_error(socket) {
+                break;
+            }
             let part =
                 self.memory.gather(&transfer.buffers.part(self.pending.transferred, PART_BYTES))?;
             match self.machine.kernel.sockets.send(socket, &part) {
@@ -389,6 +398,13 @@ impl Call<'_, '_> {
         let sockets = &mut self.machine.kernel.sockets;
         let length = transfer.buffers.length();
         while self.pending.transferred < length {
+            // The next call reports the error.
+            if 0 < self.pending.transferred
+                && sockets.unread_bytes(socket) == 0
+                && sockets.has_error(socket)
+            {
+                break;
+            }
             let bytes = sockets.peek(socket, length - self.pending.transferred)?;
             self.memory
                 .scatter(&transfer.buffers.part(self.pending.transferred, bytes.len()), &bytes)?;

@@ -16,7 +16,7 @@ use crate::{
         kernel::{
             clock::{ClockKind, EPOCH},
             processes::USER,
-            sockets::address::Host,
+            sockets::{Family, address::Host},
         },
         tracer::{
             inodes::FileKey,
@@ -174,6 +174,8 @@ impl Call<'_, '_> {
             )
         };
         match path {
+            "/proc/net/tcp" | "/proc/self/net/tcp" => Some(self.tcp_table(Family::Ipv4)),
+            "/proc/net/tcp6" | "/proc/self/net/tcp6" => Some(self.tcp_table(Family::Ipv6)),
             "/proc/uptime" => Some(format!(
                 "{}.00 0.00\n",
                 self.machine.kernel.clock.read(ClockKind::Monotonic).as_secs()

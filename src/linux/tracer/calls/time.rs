@@ -12,7 +12,7 @@ use crate::linux::{
     },
     tracer::{
         linux::SIGNAL_MAX,
-        machine::signals::{Notification, Origin},
+        machine::signals::{Notification, Origin, PosixTimer},
         vdso::{MONOTONIC_CLOCKS, TIME_OF_DAY_CLOCKS},
     },
 };
@@ -76,7 +76,7 @@ impl Call<'_, '_> {
         if !self.pending.has_waited {
             let time = self.memory.read_time(time, Fraction::Nanos)?;
             timeout = Some(match is_absolute {
-                true => self.machine.kernel.clock.wait_until(clock_kind(clock)?, time),
+                true => self.machine.kernel.wait_until(self.thread, clock_kind(clock)?, time),
                 false => time.saturating_add(TIMER_SLACK),
             });
         }
@@ -133,6 +133,9 @@ impl Call<'_, '_> {
             let delay =
                 delay.map(|time| clock.map_or(time, |it| kernel.clock.wait_until(it, time)));
             kernel.timers.set(timer, delay, interval, now);
+            if clock == Some(ClockKind::TimeOfDay) {
+                kernel.timers.tie_to_time_of_day(timer);
+            }
         }
         let bytes = [time_bytes(interval, fraction), time_bytes(left, fraction)].concat();
         self.memory.write_if_asked(old, &bytes)?;
@@ -207,7 +210,16 @@ impl Call<'_, '_> {
             }
         }
         self.memory.write_u32(result, number.cast_unsigned())?;
-        timers.insert(number, (clock, notification));
+        timers.insert(
+            number,
+            PosixTimer {
+                clock,
+                notification,
+                overruns: 0,
+                delivered_overruns: 0,
+                is_signal_queued: false,
+            },
+        );
         DONE
     }
 
@@ -218,8 +230,7 @@ impl Call<'_, '_> {
         new: u64,
         old: u64,
     ) -> Served {
-        let (clock, _) =
-            *self.machine.process(self.process).timers.get(&number).ok_or(Errno::EINVAL)?;
+        let clock = self.posix_timer(number)?.clock;
         let clock = (flags & libc::TIMER_ABSTIME != 0).then_some(clock);
         self.exchange_setting(
             TimerId::Posix(self.process, number),
@@ -227,6 +238,14 @@ impl Call<'_, '_> {
             (new, old),
             Fraction::Nanos,
         )
+    }
+
+    fn posix_timer(&mut self, number: i32) -> Result<&PosixTimer, Errno> {
+        self.machine.process(self.process).timers.get(&number).ok_or(Errno::EINVAL)
+    }
+
+    pub(super) fn count_overruns(&mut self, number: i32) -> Served {
+        value(self.posix_timer(number)?.delivered_overruns.min(i32::MAX as u64))
     }
 
     pub(super) fn delete_timer(&mut self, number: i32) -> Served {

@@ -93,7 +93,10 @@ impl Call<'_, '_> {
         let descriptor = self.arguments[0];
         let kind = self.kind(descriptor)?;
         match kind {
-            Kind::File(key) => return self.read_file(descriptor, key),
+            Kind::File(key) => {
+                self.check_alignment_of_read(descriptor)?;
+                return self.read_file(descriptor, key);
+            }
             Kind::Directory(_) | Kind::Device | Kind::Output(_) => return Ok(Reply::Pass),
             Kind::Random => return self.fill_randomly(&self.transfer()?.buffers),
             _ => {}
@@ -131,8 +134,13 @@ impl Call<'_, '_> {
 
     fn print(&mut self, stream: Stream, transfer: &Transfer) -> Served {
         let bytes = self.memory.gather(&transfer.buffers.part(0, OUTPUT_BYTES_MAX + 1))?;
-        self.machine.output.add(stream, &bytes, self.process)?;
-        self.ends_step = self.machine.output.ends_step(stream);
+        self.add_output(stream, &bytes)?;
         value(bytes.len())
+    }
+
+    pub(super) fn add_output(&mut self, stream: Stream, bytes: &[u8]) -> Result<(), Failure> {
+        self.machine.output.add(stream, bytes, self.process)?;
+        self.ends_step = self.machine.output.ends_step(stream);
+        Ok(())
     }
 }

@@ -29,6 +29,12 @@ fn sync_scope(flags: c_int, write_flags: c_int) -> Option<SyncScope> {
     (flags & libc::O_DSYNC != 0 || write_flags & libc::RWF_DSYNC != 0).then_some(SyncScope::Data)
 }
 
+/// What the simulated disk has done with a write.
+struct Recorded {
+    short_count: Option<usize>,
+    synced: Result<(), Failure>,
+}
+
 impl Call<'_, '_> {
     pub(super) fn read_file(&mut self, descriptor: u64, key: FileKey) -> Served {
         if self.files.is_inherited(key) {
@@ -38,7 +44,7 @@ impl Call<'_, '_> {
         Ok(Reply::Pass)
     }
 
-    fn note_write(&mut self, key: FileKey, target: &Path) {
+    pub(super) fn note_write(&mut self, key: FileKey, target: &Path) {
         self.files.inodes.note_change(key, self.time_of_day());
         self.files.note_write(key, target, self.machine.has_answered);
     }
@@ -60,20 +66,12 @@ impl Call<'_, '_> {
             return Ok(Reply::Pass);
         }
 
-        self.files.folder.trace_maps_before_change(self.disk)?;
         let appends = flags & libc::O_APPEND != 0 || write.file_flags & libc::RWF_APPEND != 0;
         let offset = if appends { file_length } else { write.offset.unwrap_or(position) };
-        let length = bytes.len();
-        let short_count = self.record(FileCall::Write { path: path.clone(), offset, bytes })?;
-        self.files.sync_errors.note_write(key);
-        let synced = match sync_scope(flags, write.file_flags) {
-            Some(scope) => {
-                let length = short_count.unwrap_or(length) as u64;
-                let sync = FileCall::SyncRange { path, offset, length, scope };
-                self.sync_through(write.descriptor, key, sync)
-            }
-            None => Ok(()),
-        };
+        self.check_alignment(write, flags, offset)?;
+        let scope = sync_scope(flags, write.file_flags);
+        let Recorded { short_count, synced } =
+            self.record_write((write.descriptor, key), (path, offset, bytes), scope)?;
 
         let result = match short_count {
             Some(count) => self.write_start(write, count)?,
@@ -86,6 +84,43 @@ impl Call<'_, '_> {
             self.run_other(libc::SYS_lseek, [write.descriptor, position, whence, 0, 0, 0])?;
         }
         synced.and(value(result))
+    }
+
+    /// Repeats a write on the simulated disk, and then its sync if it has a scope.
+    fn record_write(
+        &mut self,
+        (descriptor, key): (u64, FileKey),
+        (path, offset, bytes): (String, u64, Vec<u8>),
+        scope: Option<SyncScope>,
+    ) -> Result<Recorded, Failure> {
+        self.files.folder.trace_maps_before_change(self.disk)?;
+        let length = bytes.len();
+        let short_count = self.record(FileCall::Write { path: path.clone(), offset, bytes })?;
+        self.files.sync_errors.note_write(key);
+        let Some(scope) = scope else { return Ok(Recorded { short_count, synced: Ok(()) }) };
+        let length = short_count.unwrap_or(length) as u64;
+        let sync = FileCall::SyncRange { path, offset, length, scope };
+        Ok(Recorded { short_count, synced: self.sync_through(descriptor, key, sync) })
+    }
+
+    /// Writes bytes that the tracer has copied, and counts those that the disk has taken.
+    pub(super) fn write_copied(
+        &mut self,
+        (descriptor, key): (u64, FileKey),
+        offset: u64,
+        bytes: &[u8],
+    ) -> Result<usize, Failure> {
+        let target = self.target(descriptor)?;
+        self.note_write(key, &target);
+        let mut recorded = Recorded { short_count: None, synced: Ok(()) };
+        if let Some((path, _)) = self.files.folder.traced_file(&target) {
+            let scope = sync_scope(Description::of(self.memory.0, descriptor as RawFd)?.flags, 0);
+            recorded =
+                self.record_write((descriptor, key), (path, offset, bytes.to_vec()), scope)?;
+        }
+        let taken = &bytes[..recorded.short_count.unwrap_or(bytes.len())];
+        let count = rustix::io::pwrite(self.copy_of(descriptor)?, taken, offset)?;
+        recorded.synced.and(Ok(count))
     }
 
     /// Runs a write with only its first `count` bytes.
@@ -189,20 +224,5 @@ impl Call<'_, '_> {
             }
         }
         self.read_file(descriptor, key)
-    }
-
-    /// Serves a call that copies within Linux. Libraries fall back to `read` and `write` if it fails.
-    pub(super) fn copy(&mut self, name: &str, from: u64, to: u64) -> Served {
-        let target = self.target(to)?;
-        match (self.kind(from)?, self.kind(to)?) {
-            (Kind::File(source), Kind::File(key))
-                if self.files.folder.name_of(&target).is_none() =>
-            {
-                self.note_write(key, &target);
-                self.read_file(from, source)
-            }
-            (_, Kind::Output(_)) => Err(Errno::ENOSYS.into()),
-            _ => self.refuse(name, Errno::ENOSYS),
-        }
     }
 }

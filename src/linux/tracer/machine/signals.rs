@@ -10,7 +10,7 @@
 
 use super::Machine;
 use crate::linux::{
-    kernel::{Id, processes::USER},
+    kernel::{Id, clock::ClockKind, processes::USER, timers::TimerId},
     tracer::{
         Halt,
         channels::Object,
@@ -34,6 +34,7 @@ pub(in crate::linux::tracer) mod field {
     pub(in crate::linux::tracer) const CODE: usize = 8;
     pub(in crate::linux::tracer) const SENDER: usize = 16;
     pub(in crate::linux::tracer) const USER: usize = 20;
+    pub(in crate::linux::tracer) const OVERRUNS: usize = 20;
     /// Also the status of a child.
     pub(in crate::linux::tracer) const VALUE: usize = 24;
     pub(in crate::linux::tracer) const CHILD_TIMES: std::ops::Range<usize> = 32..48;
@@ -102,6 +103,17 @@ pub(in crate::linux::tracer) struct Notification {
     pub(in crate::linux::tracer) signal: c_int,
     pub(in crate::linux::tracer) thread: Option<Id>,
     pub(in crate::linux::tracer) origin: Origin,
+}
+
+pub(in crate::linux::tracer) struct PosixTimer {
+    pub(in crate::linux::tracer) clock: ClockKind,
+    pub(in crate::linux::tracer) notification: Option<Notification>,
+    /// The expirations that its latest signal stands for, besides the first.
+    pub(in crate::linux::tracer) overruns: u64,
+    /// Those of its last delivered signal.
+    pub(in crate::linux::tracer) delivered_overruns: u64,
+    /// Whether its latest signal has not been delivered.
+    pub(in crate::linux::tracer) is_signal_queued: bool,
 }
 
 /// A `signalfd`. A real one would report the tracer's signals when the tracer polls it.
@@ -192,6 +204,25 @@ impl Machine {
         Ok(())
     }
 
+    /// Sends the signal of a POSIX timer that has expired, unless its last one is still pending.
+    pub(super) fn notify_of_timer(&mut self, process: Id, number: i32) -> Result<(), Halt> {
+        let count = self.kernel.timers.take_count(TimerId::Posix(process, number));
+        let notification = self.process(process).timers.get(&number).and_then(|it| it.notification);
+        let Some(Notification { signal, thread, origin }) = notification else { return Ok(()) };
+        // Linux discards a signal that is ignored, and the tracer never sees it.
+        let mut is_pending = false;
+        for id in self.kernel.scheduler.threads_of(process) {
+            is_pending |= self.pending_signals(id)?.is_some_and(|it| it.pending & bit(signal) != 0);
+        }
+        let timer = self.process(process).timers.get_mut(&number).expect("it has a notification");
+        if std::mem::replace(&mut timer.is_signal_queued, true) && is_pending {
+            timer.overruns += count;
+            return Ok(());
+        }
+        timer.overruns = count - 1;
+        self.send_signal(process, thread, signal, origin)
+    }
+
     /// Returns the oldest thread that does not block a signal, as Linux prefers the first.
     fn first_taker(&mut self, process: Id, signal: c_int) -> Option<Id> {
         self.kernel.scheduler.threads_of(process).into_iter().find(|id| {
@@ -218,13 +249,20 @@ impl Machine {
         }
     }
 
-    /// Gives a signal that Linux has dequeued its true code and its virtual sender.
-    pub(in crate::linux::tracer) fn reveal(&self, info: &mut SignalInfo) {
+    /// Gives a signal that Linux has dequeued for a process its true code and its virtual sender.
+    pub(in crate::linux::tracer) fn reveal(&mut self, process: Id, info: &mut SignalInfo) {
         let error = u32_at(info, field::ERROR);
         let code = u32_at(info, field::CODE).cast_signed();
         if code == libc::SI_QUEUE && error & !0xffff == MARK {
             0_u32.store(&mut info[field::ERROR..]);
             c_int::from(error as i16).store(&mut info[field::CODE..]);
+            let number = u32_at(info, field::SENDER).cast_signed();
+            if c_int::from(error as i16) == libc::SI_TIMER
+                && let Some(timer) = self.process(process).timers.get_mut(&number)
+            {
+                (timer.is_signal_queued, timer.delivered_overruns) = (false, timer.overruns);
+                (timer.overruns as u32).store(&mut info[field::OVERRUNS..]);
+            }
             return;
         }
         let is_from_child = u32_at(info, field::NUMBER).cast_signed() == libc::SIGCHLD && code > 0;
@@ -243,7 +281,7 @@ impl Machine {
         signal: c_int,
         mut info: SignalInfo,
     ) -> Result<(), Halt> {
-        self.reveal(&mut info);
+        self.reveal(self.kernel.scheduler.process_of(id), &mut info);
         let thread = self.thread(id);
         let real = thread.tracee.thread;
         thread.signal = signal;
