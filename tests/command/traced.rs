@@ -11,6 +11,7 @@
 #![expect(clippy::disallowed_methods, reason = "it waits for processes")]
 
 mod admin;
+mod cache;
 mod links;
 mod preparation;
 mod stories;

@@ -18,7 +18,7 @@ use crate::{
     base::time::Duration,
     engine::storage::{
         calls::SyncScope,
-        disk::{FileTree, OpenFile},
+        disk::{Bytes, FileTree, OpenFile},
         session::{Call, CallError, Reply},
     },
 };
@@ -65,6 +65,12 @@ pub(crate) enum FileCall {
         offset: u64,
         length: u64,
     },
+    /// Removes the clean pages within a range from the cache.
+    DropCache {
+        path: String,
+        offset: u64,
+        length: u64,
+    },
     Sync(String, SyncScope),
     SyncRange {
         path: String,
@@ -76,8 +82,17 @@ pub(crate) enum FileCall {
     SyncAll,
 }
 
-/// For a write that is short, the number of bytes that it has written.
-pub(crate) type CallResult = Result<Option<usize>, CallError>;
+/// How a file call has succeeded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CallOutcome {
+    Done,
+    /// A write has written only this many bytes.
+    Short(usize),
+    /// The pages at these offsets have left the cache, and now have these bytes.
+    Reread(Vec<(u32, Bytes)>),
+}
+
+pub(crate) type CallResult = Result<CallOutcome, CallError>;
 
 /// What decides the order of a boot's threads, and its clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -239,6 +254,7 @@ impl fmt::Display for FileCall {
             Self::Reserve { path, offset, length } => {
                 write!(f, "a reservation of {path}[{offset}..{}]", offset + length)
             }
+            Self::DropCache { path, .. } => write!(f, "a drop of the cached pages of {path}"),
             Self::Sync(path, _) | Self::SyncDirectory(path) => write!(f, "a sync of {path}"),
             Self::SyncRange { path, offset, length, .. } => {
                 write!(f, "a sync of {path}[{offset}..{}]", offset + length)
@@ -282,6 +298,9 @@ impl FileCall {
             Self::Reserve { ref path, offset, length } => {
                 Call::Reserve { file: open(disk, path)?, offset, length }
             }
+            Self::DropCache { ref path, offset, length } => {
+                Call::DropCache { file: open(disk, path)?, offset, length }
+            }
             Self::Sync(ref path, scope) => Call::Sync(open(disk, path)?, scope),
             Self::SyncRange { ref path, offset, length, scope } => {
                 Call::SyncRange { file: open(disk, path)?, offset, length, scope }
@@ -290,8 +309,9 @@ impl FileCall {
             Self::SyncAll => Call::SyncAll,
         };
         Ok(match disk.perform(call)? {
-            Reply::Number(count) => Some(count as usize),
-            _ => None,
+            Reply::Number(count) => CallOutcome::Short(count as usize),
+            Reply::Pages(pages) => CallOutcome::Reread(pages),
+            _ => CallOutcome::Done,
         })
     }
 }

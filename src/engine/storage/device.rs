@@ -66,6 +66,8 @@ pub(crate) enum FileEffect {
     Reserve(OpenFile, Range<u32>),
     /// Gives a file a further name.
     Link(FileName, FileName),
+    /// Replaces a cached page with the disk's bytes, since the cache has dropped it.
+    Reread(OpenFile, u32, Bytes),
 }
 
 impl fmt::Display for SyncTarget {
@@ -92,6 +94,9 @@ impl fmt::Display for FileEffect {
             }
             Self::MakeDirectory(name) => write!(f, "creates the directory {name}"),
             Self::Reserve(file, range) => write!(f, "reserves space for {}[{range:?}]", file.name),
+            Self::Reread(file, offset, _) => {
+                write!(f, "drops the unwritten page of {} at {offset} from the cache", file.name)
+            }
             Self::Rename(from, to) => write!(f, "renames {from} to {to}"),
             Self::Link(from, to) => write!(f, "links {from} as {to}"),
             Self::Remove(name) => write!(f, "removes {name}"),

@@ -14,6 +14,7 @@
 //! | `journal` | what `Ext4` commits with a sync, and what it keeps in order |
 //! | `remains`, `hazards`, `crash` | what a power failure leaves, under the rules of the file system |
 //! | `cut_write`, `damage` | a write that a kill cuts, bit rot and misdirected writes |
+//! | `unwritten` | the pages that a failed sync leaves only in the cache |
 //! | `preview` | shows a handler its own changes |
 //! | `tree` | a snapshot of all files, and a disk that starts from one |
 //!
@@ -39,6 +40,7 @@ mod preview;
 mod remains;
 mod tree;
 mod unsynced;
+mod unwritten;
 
 pub(crate) use content::Content;
 pub(crate) use crash::Survivors;
@@ -271,6 +273,9 @@ impl Disk {
             FileEffect::SetLength(file, length) => {
                 let position = self.next_position(stamp);
                 self.file_mut(file.id).set_length(file.name, length, position);
+            }
+            FileEffect::Reread(file, offset, Bytes(ref bytes)) => {
+                self.file_mut(file.id).reread(offset, bytes);
             }
             FileEffect::Reserve(file, ref range) => {
                 self.file_mut(file.id).reserved.insert(range.clone());

@@ -274,7 +274,7 @@ impl Core {
         };
         let change = match *effect {
             FileEffect::Create(name) | FileEffect::MakeDirectory(name) => FileChange::Create(name),
-            FileEffect::Reserve(..) => return,
+            FileEffect::Reserve(..) | FileEffect::Reread(..) => return,
             FileEffect::Write(name, offset, ref bytes) => {
                 self.expose_write(node, name, offset, bytes);
                 write(name, offset, bytes)

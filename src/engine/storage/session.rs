@@ -9,6 +9,7 @@
 //! handle only names a node and its boot. It therefore dies with a crash, fails on another thread and
 //! between handlers, and in a copy of a world refers to that copy's disk.
 
+mod cache;
 pub(crate) mod paths;
 mod space;
 
@@ -83,6 +84,11 @@ pub(crate) enum Call<'a> {
         offset: u64,
         length: u64,
     },
+    DropCache {
+        file: OpenFile,
+        offset: u64,
+        length: u64,
+    },
     /// A write through a map.
     Store {
         file: OpenFile,
@@ -101,6 +107,8 @@ pub(crate) enum Reply {
     Number(u64),
     Data(Bytes),
     Paths(Vec<String>),
+    /// Each with its offset.
+    Pages(Vec<(u32, Bytes)>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]
@@ -125,6 +133,8 @@ pub(crate) enum CallError {
     Dead,
     #[error("the replay of a `Replayable` has made another call than the original")]
     Diverged,
+    #[error("it drops a file's cache in the request in which a sync of that file has failed")]
+    DroppedTooEarly,
     #[error("the path is that of a directory")]
     IsDirectory,
     #[error("a file is in the place of a directory")]
@@ -182,6 +192,7 @@ pub(crate) struct Session {
     number: u64,
     pub(crate) disk: Disk,
     preview: Preview,
+    cache: cache::CacheChanges,
     pub(crate) faults: Faults,
     pub(crate) incidents: Incidents,
     /// The effects that `Ctx` has not yet taken.
@@ -201,6 +212,7 @@ pub(crate) fn begin(owner: Owner, disk: Disk, preview: Preview, faults: Faults, 
         number,
         disk,
         preview,
+        cache: cache::CacheChanges::default(),
         faults,
         incidents: Incidents::default(),
         effects: Vec::new(),
@@ -270,6 +282,7 @@ pub(super) fn call(owner: Owner, call: Call<'_>, last_use: &mut u64) -> Result<R
 impl Session {
     /// Makes a change visible that `Ctx` performs by itself.
     pub(crate) fn show(&mut self, effect: &FileEffect) {
+        self.note_cached_change(effect);
         self.preview.apply(&mut self.disk, effect);
     }
 
@@ -316,6 +329,7 @@ impl Session {
             Call::Length(file) => Ok(Reply::Number(self.current(file)?.1.into())),
             Call::SetLength(file, length) => self.set_length(file, length),
             Call::Reserve { file, offset, length } => self.reserve(file, offset, length),
+            Call::DropCache { file, offset, length } => self.drop_cache(file, offset, length),
         }
     }
 
@@ -376,8 +390,10 @@ impl Session {
         let fails = countdown == Some(0);
         self.faults.syncs_before_failure = countdown.and_then(|syncs| syncs.checked_sub(1));
         self.preview.sync(&mut self.disk, &target, fails);
+        if fails {
+            self.note_failed_sync(&target);
+        }
         self.effects.push(HandleEffect::Sync { target, fails });
-        self.incidents.has_failed_sync |= fails;
         if fails { Err(CallError::FailedSync) } else { Ok(Reply::Done) }
     }
 }

@@ -138,5 +138,6 @@ fn signature(call: Call<'_>) -> Signature {
         }
         Call::Link(from, to) => [15, hash_text(from), hash_text(to), 0],
         Call::SyncAll => [16, 0, 0, 0],
+        Call::DropCache { file, offset, length } => [17, file.id.as_u64(), offset, length],
     }
 }

@@ -51,7 +51,7 @@ use super::{
 };
 use crate::{
     engine::{
-        api::tracer::{FileCall, Refusal, SystemCall},
+        api::tracer::{CallOutcome, FileCall, Refusal, SystemCall},
         storage::session::CallError,
     },
     linux::kernel::{
@@ -431,8 +431,8 @@ impl Call<'_, '_> {
         Ok(self.files.folder.current_path(shown, key))
     }
 
-    /// Repeats a call on the simulated disk. Returns the count of a short write.
-    fn record(&mut self, call: FileCall) -> Result<Option<usize>, Failure> {
+    /// Repeats a call on the simulated disk.
+    fn record(&mut self, call: FileCall) -> Result<CallOutcome, Failure> {
         if self.machine.watches_files {
             self.wake_io();
         }

@@ -3,6 +3,7 @@
 //! ```text
 //!   free      Linux runs it without a stop
 //!   deferred  locks and private maps: free, until a second thread starts or reads must be noticed
+//!   measured  `POSIX_FADV_DONTNEED`: free until version 7, and then traced
 //!   traced    it stops, and Linux may run it once the tracer has looked
 //!   trapped   all others. It stops with SIGSYS, and Linux never runs it
 //! ```
@@ -19,6 +20,7 @@ use super::{
     tracees::{Group, Tracee},
     vdso::SCRATCH,
 };
+use crate::engine::api::tracer::KernelModel;
 use nix::libc::{self, c_int, c_long};
 use seccompiler::{
     BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition,
@@ -181,9 +183,12 @@ impl Rules {
     }
 }
 
-/// Returns the filter that traces, the one that traps, and the one that traces the deferred calls.
-/// Linux takes the strictest result.
-fn compile() -> Result<[BpfProgram; 3], BackendError> {
+/// Returns the filter that traces, the one that traps, and those that trace the measured and the
+/// deferred calls. Linux takes the strictest result.
+fn compile() -> Result<[BpfProgram; 4], BackendError> {
+    let mut measured = Rules::default();
+    measured.add_values(libc::SYS_fadvise64, 3, &[libc::POSIX_FADV_DONTNEED])?;
+
     let mut deferred = Rules::default();
     deferred.add_values(libc::SYS_fcntl, 1, &DEFERRED_FCNTLS)?;
     deferred.add_if(libc::SYS_mmap, &[(3, libc::MAP_SHARED | libc::MAP_ANONYMOUS, 0)])?;
@@ -214,12 +219,13 @@ fn compile() -> Result<[BpfProgram; 3], BackendError> {
     Ok([
         free.compile(SeccompAction::Allow, trace())?,
         permitted.compile(SeccompAction::Allow, SeccompAction::Trap)?,
+        measured.compile(trace(), SeccompAction::Allow)?,
         deferred.compile(trace(), SeccompAction::Allow)?,
     ])
 }
 
 /// Each filter as a `sock_fprog` for the address `SCRATCH`, followed by its instructions.
-static PROGRAMS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
+static PROGRAMS: LazyLock<[Vec<u8>; 4]> = LazyLock::new(|| {
     compile().expect("the filters are valid").map(|instructions| {
         let mut bytes = bytes_of(&[instructions.len() as u64, SCRATCH.start + 2 * WORD_BYTES]);
         for instruction in &instructions {
@@ -233,13 +239,18 @@ static PROGRAMS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
 });
 
 /// Installs the filters in the first process. Its threads and children inherit them.
-pub(super) fn install(tracee: &mut Tracee, group: &mut Group) -> Result<(), Halt> {
-    install_programs(&PROGRAMS[..2], tracee, group)
+pub(super) fn install(
+    model: KernelModel,
+    tracee: &mut Tracee,
+    group: &mut Group,
+) -> Result<(), Halt> {
+    let count = if model.is_measured() { 3 } else { 2 };
+    install_programs(&PROGRAMS[..count], tracee, group)
 }
 
 /// Makes the deferred calls stop. The process must have one thread, and no child.
 pub(super) fn trace_deferred_calls(tracee: &mut Tracee, group: &mut Group) -> Result<(), Halt> {
-    install_programs(&PROGRAMS[2..], tracee, group)
+    install_programs(&PROGRAMS[3..], tracee, group)
 }
 
 fn install_programs(

@@ -15,7 +15,7 @@ use crate::{
         table::{Set, Table},
     },
     engine::{
-        api::tracer::{CallResult, FileCall, KernelModel},
+        api::tracer::{CallOutcome, CallResult, FileCall, KernelModel},
         storage::{
             disk::{Content, FileNumber, FileTree},
             file_system::PAGE_BYTES,
@@ -47,6 +47,8 @@ pub(super) struct Folder {
     /// The files that have had several names in this boot.
     linked: Table<FileKey, FileNumber>,
     untouched: Untouched,
+    /// Whether any boot has had one. Until then, the cache and the disk agree on every clean page.
+    has_failed_sync: bool,
     /// The files that were opened for reading since the list was last taken.
     opened: Vec<String>,
 }
@@ -66,6 +68,7 @@ impl Folder {
             mapped: Set::new(),
             linked: Table::new(),
             untouched: Untouched::default(),
+            has_failed_sync: false,
             opened: Vec::new(),
         }
     }
@@ -162,17 +165,22 @@ impl Folder {
         self.mapped.insert(self.number_of(name));
     }
 
-    /// Returns `false` for a sync that has nothing to write.
+    /// Returns `false` for a call that cannot have an effect, such as a sync that has nothing to write.
     pub(super) fn reaches_disk(&self, call: &FileCall) -> bool {
-        !self.untouched.is_idle_sync(call)
+        match call {
+            FileCall::DropCache { .. } => self.has_failed_sync,
+            _ => !self.untouched.is_idle_sync(call),
+        }
     }
 
     /// Repeats a call on the simulated disk, and notes as much of it as that has accepted.
     pub(super) fn record(&mut self, call: FileCall, disk: &mut Disk<'_>) -> CallResult {
         if !self.reaches_disk(&call) {
-            return Ok(None);
+            return Ok(CallOutcome::Done);
         }
-        let short_count = disk(call.clone())?;
+        let result = disk(call.clone());
+        self.has_failed_sync |= result == Err(CallError::FailedSync);
+        let outcome = result?;
         self.untouched.note(&call);
         match call {
             FileCall::Create(name) => self.traced.create_file(name),
@@ -184,8 +192,15 @@ impl Folder {
             }
             FileCall::Write { path, offset, bytes }
             | FileCall::Store { path, offset, bytes, .. } => {
-                self.content(&path)
-                    .write(offset as u32, &bytes[..short_count.unwrap_or(bytes.len())]);
+                let count =
+                    if let CallOutcome::Short(count) = outcome { count } else { bytes.len() };
+                self.content(&path).write(offset as u32, &bytes[..count]);
+            }
+            FileCall::DropCache { path, .. } => {
+                if let CallOutcome::Reread(pages) = &outcome {
+                    let content = self.content(&path);
+                    pages.iter().for_each(|(offset, bytes)| content.write(*offset, &bytes.0));
+                }
             }
             FileCall::SetLength { path, length } => self.content(&path).set_len(length as u32),
             FileCall::Reserve { .. }
@@ -194,7 +209,7 @@ impl Folder {
             | FileCall::SyncDirectory(_)
             | FileCall::SyncAll => {}
         }
-        Ok(short_count)
+        Ok(outcome)
     }
 
     fn number_of(&self, name: &str) -> FileNumber {

@@ -254,7 +254,7 @@ impl Machine {
         };
         machine.begin_program(root)?;
         let (tracee, group) = machine.tracee(root);
-        filter::install(tracee, group)?;
+        filter::install(model, tracee, group)?;
         tracee.finish(0)?;
         Ok(machine)
     }

@@ -11,7 +11,7 @@ use super::{Tracing, run::RunTracer};
 use crate::engine::{
     api::{
         prepared_folder::{Preparation, PreparedFolder},
-        tracer::{CallResult, FileCall, Interruption},
+        tracer::{CallOutcome, CallResult, FileCall, Interruption},
     },
     storage::session::{CallError, DISK_BYTES_MAX, FILE_BYTES_MAX, paths::check_path},
 };
@@ -61,12 +61,12 @@ fn accept(call: &FileCall) -> CallResult {
         FileCall::Create(path)
         | FileCall::MakeDirectory(path)
         | FileCall::Rename { to: path, .. }
-        | FileCall::Link { to: path, .. } => return check_path(path).map(|()| None),
+        | FileCall::Link { to: path, .. } => return check_path(path).map(|()| CallOutcome::Done),
         FileCall::Write { offset, bytes, .. } => offset.saturating_add(bytes.len() as u64),
         FileCall::SetLength { length, .. } => *length,
         _ => 0,
     };
-    if FILE_BYTES_MAX < end { Err(CallError::TooLarge) } else { Ok(None) }
+    if FILE_BYTES_MAX < end { Err(CallError::TooLarge) } else { Ok(CallOutcome::Done) }
 }
 
 fn describe(interruption: Interruption) -> String {

@@ -22,7 +22,7 @@ use crate::{
             prepared_folder::{Preparation, PreparedFolder},
             private_files::PrivateFiles,
             remarks::Remarks,
-            tracer::{Interruption, KernelModel, Observations, Refusal, Step, Tracer},
+            tracer::{CallOutcome, Interruption, KernelModel, Observations, Refusal, Step, Tracer},
         },
         sim::cancel::{RunCancelled, unwind_if_cancelled},
         storage::{disk::FileTree, session::DISK_BYTES_MAX},
@@ -274,7 +274,7 @@ impl RunTracer {
         self.start(&Invocation::of(&words), &FileTree::default(), KernelModel::Seeded(0)).ok()?;
         let mut target = None;
         while target.is_none()
-            && self.run("", Goal::Exec, limit, &mut |_| Ok(None)).is_ok()
+            && self.run("", Goal::Exec, limit, &mut |_| Ok(CallOutcome::Done)).is_ok()
             && !self.machine().output.has_line()
         {
             let root = self.machine().root;

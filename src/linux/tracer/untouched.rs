@@ -64,7 +64,7 @@ impl Untouched {
                 self.names.remove(path);
             }
             FileCall::SyncDirectory(_) | FileCall::SyncAll => self.is_journal_clean = true,
-            FileCall::Sync(..) | FileCall::SyncRange { .. } => {}
+            FileCall::Sync(..) | FileCall::SyncRange { .. } | FileCall::DropCache { .. } => {}
         }
     }
 

@@ -324,7 +324,7 @@ impl TracedRun {
                 let mut calls = Vec::new();
                 let result = tracer.perform(step, &mut |call| {
                     let result = disk(&call);
-                    calls.push((call, result));
+                    calls.push((call, result.clone()));
                     result
                 });
                 let observations = tracer.observe();

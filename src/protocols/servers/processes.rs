@@ -26,7 +26,7 @@ use crate::{
     engine::{
         api::{
             host_tracer::{HostAction, HostClocks, HostReport, HostSpec, HostStep, Line, Segment},
-            tracer::Interruption,
+            tracer::{CallOutcome, Interruption},
         },
         hosts::Parcel,
         network::Endpoint,
@@ -213,10 +213,10 @@ impl Cluster {
         let step = HostStep { host: index, clocks: hosts.clocks(host), action };
         let Host { unfinished_syncs, evidence, .. } = &mut self.hosts[index];
         let (report, interruption) = self.run.perform_on_host(step, &mut |call| {
-            let Some(node) = node else { return Ok(None) };
+            let Some(node) = node else { return Ok(CallOutcome::Done) };
             *unfinished_syncs += u32::from(call.is_sync());
             let result = hosts.call_disk(node, call);
-            if result == Ok(None) || call.is_sync() {
+            if result == Ok(CallOutcome::Done) || call.is_sync() {
                 evidence.note_call(node, call, hosts);
             }
             result

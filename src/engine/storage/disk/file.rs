@@ -64,6 +64,9 @@ pub(super) struct File {
     /// After a failed sync, the bytes that a later one writes if any of them is dirty.
     #[serde(skip)]
     rewritten_bytes: Option<u32>,
+    /// The sectors that a failed sync has left in the cache. A later sync may have written them.
+    #[serde(skip)]
+    pub(super) failed: ByteRanges,
 }
 
 /// A flipped bit: its byte offset, the corrupted byte, and the fault rule that caused it.
@@ -244,7 +247,9 @@ impl File {
         let reverts = mode == FailedSync::ReadAsOld;
         self.unsynced.fail_sync(&pages, rules.is_real() && !reverts);
         for (sector, _) in batch {
-            if reverts && !self.dirty.contains(&sector) {
+            if !reverts {
+                self.failed.insert(bytes_of(sector));
+            } else if !self.dirty.contains(&sector) {
                 self.revert(sector);
             }
         }
@@ -286,6 +291,7 @@ impl File {
         self.in_flight = None;
         self.drive_cache.clear();
         self.unsynced.clear();
+        self.failed = ByteRanges::default();
         if self.cached != self.stable || self.cached.stored_bytes() != self.stable.stored_bytes() {
             self.cached.clone_from(&self.stable);
         }

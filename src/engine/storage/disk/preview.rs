@@ -48,6 +48,10 @@ impl Preview {
         Self(Method::Restore(Box::new(disk.clone()), stamp))
     }
 
+    pub(crate) fn is_reverting(&self) -> bool {
+        matches!(self.0, Method::Restore(..))
+    }
+
     /// Makes a change visible to reads.
     pub(crate) fn apply(&mut self, disk: &mut Disk, effect: &FileEffect) {
         let undo = match &mut self.0 {
@@ -69,7 +73,8 @@ impl Preview {
                 undo.push(Undo::AddedFile);
                 rebind(disk, change, undo);
             }
-            FileEffect::WriteOpen(file, offset, ref bytes) => {
+            FileEffect::WriteOpen(file, offset, ref bytes)
+            | FileEffect::Reread(file, offset, ref bytes) => {
                 write(disk, file.id, offset, &bytes.0, undo);
             }
             FileEffect::SetLength(file, length) => {

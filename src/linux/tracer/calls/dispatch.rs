@@ -53,6 +53,7 @@ impl Call<'_, '_> {
             SYS_ftruncate => self.truncate_descriptor(a, b),
             SYS_truncate => self.truncate_path(path(0), b),
             SYS_fallocate => self.allocate(a, b as c_int, (c, d)),
+            SYS_fadvise64 => self.drop_cache(a, (b, c)),
             SYS_mmap => self.map(e, c as c_int, d as c_int),
             SYS_sendfile => self.copy([end(b, c), end(a, 0)], d, 0),
             SYS_splice | SYS_copy_file_range => self.copy([end(a, b), end(c, d)], e, f as u32),

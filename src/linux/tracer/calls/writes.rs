@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     engine::{
-        api::tracer::{FileCall, KernelModel},
+        api::tracer::{CallOutcome, FileCall, KernelModel},
         storage::{
             calls::SyncScope,
             session::{CallError, DISK_BYTES_MAX},
@@ -19,7 +19,11 @@ use crate::{
     },
     linux::tracer::{descriptors::Description, folder::unmodelled, inodes::FileKey},
 };
-use std::{fs::File, os::fd::RawFd, path::Path};
+use std::{
+    fs::File,
+    os::{fd::RawFd, unix::fs::FileExt as _},
+    path::Path,
+};
 
 /// Returns what a write syncs besides its pages, if it syncs, by the flags of its descriptor and its own.
 fn sync_scope(flags: c_int, write_flags: c_int) -> Option<SyncScope> {
@@ -95,7 +99,11 @@ impl Call<'_, '_> {
     ) -> Result<Recorded, Failure> {
         self.files.folder.trace_maps_before_change(self.disk)?;
         let length = bytes.len();
-        let short_count = self.record(FileCall::Write { path: path.clone(), offset, bytes })?;
+        let short_count =
+            match self.record(FileCall::Write { path: path.clone(), offset, bytes })? {
+                CallOutcome::Short(count) => Some(count),
+                _ => None,
+            };
         self.files.sync_errors.note_write(key);
         let Some(scope) = scope else { return Ok(Recorded { short_count, synced: Ok(()) }) };
         let length = short_count.unwrap_or(length) as u64;
@@ -198,6 +206,27 @@ impl Call<'_, '_> {
         if mode == 0 && file_length < offset + length {
             self.record(FileCall::SetLength { path, length: offset + length })?;
             File::options().write(true).open(target)?.set_len(offset + length)?;
+        }
+        DONE
+    }
+
+    /// `POSIX_FADV_DONTNEED`. The length 0 stands for the rest of the file.
+    pub(super) fn drop_cache(&mut self, descriptor: u64, (offset, length): (u64, u64)) -> Served {
+        let result = self.run()?;
+        if result != 0 {
+            return value(result);
+        }
+        let target = self.target(descriptor)?;
+        let Some((path, _)) = self.files.folder.traced_file(&target) else { return DONE };
+        let length = if length == 0 { u64::MAX } else { length };
+        let call = FileCall::DropCache { path, offset, length };
+        if self.files.folder.reaches_disk(&call) {
+            self.files.folder.trace_maps_before_change(self.disk)?;
+        }
+        if let CallOutcome::Reread(pages) = self.record(call)? {
+            for (offset, bytes) in pages {
+                File::options().write(true).open(&target)?.write_all_at(&bytes.0, offset.into())?;
+            }
         }
         DONE
     }
