@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   tests/servers/store    the laws, each fault, and each planted bug
+//!   tests/servers/list.c   drawn correct clusters, and the mistakes that the kernel must show
 //!   programs in sh         mistakes, the environment, and what is refused
 //! ```
 //!
@@ -15,6 +16,8 @@ mod laws;
 mod mistakes;
 mod reports;
 mod sweeps;
+mod variants;
+mod verdicts;
 
 use crate::{outside::example::build_example, programs::Folder, traced};
 use serde_json::Value;

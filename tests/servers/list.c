@@ -165,7 +165,7 @@ int main(void) {
     int log = open("log", O_CREAT | O_RDWR | (is_replica ? O_TRUNC : 0), 0600);
     pwrite(log, items, load_items(log), 0);
     fsync(log), fsync(open(".", O_RDONLY));
-    if (is_replica && !has_bug("unused_replica") && !has_bug("no_copy") && fork() == 0) follow(); // BUG
+    if (is_replica && !has_bug("unused_replica") && fork() == 0) follow(); // BUG
     if (has_style("supervised")) supervise();
     if (has_style("shared_port")) fork();
     serve();

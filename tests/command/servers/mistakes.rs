@@ -11,11 +11,11 @@ const SCENARIO: &str = r#"Scenario(
     workload: Requests([(at: "200ms", ask: Write(key: 0, value: 7)), (at: "300ms", ask: Read(key: 0))]),
     run: (for: "1s"),
 )"#;
-const IDLE: &str = "exec sleep 1000";
-const REMEMBER: &str = r#"case $verb in set) eval "stored_$key=\$value"; echo ok;; get) eval "echo ok \${stored_$key:--}";; *) echo ok;; esac"#;
+pub(super) const IDLE: &str = "exec sleep 1000";
+pub(super) const REMEMBER: &str = r#"case $verb in set) eval "stored_$key=\$value"; echo ok;; get) eval "echo ok \${stored_$key:--}";; *) echo ok;; esac"#;
 
 /// Creates a folder whose servers run `server`, and whose driver runs `on_request` for each line.
-fn with_scripts(name: &str, server: &str, on_request: &str) -> Folder {
+pub(super) fn with_scripts(name: &str, server: &str, on_request: &str) -> Folder {
     let folder = Folder::new(&format!("servers_{name}"));
     let script = format!(
         "if [ \"$SPLITBRAIN_ROLE\" != driver ]; then {server}; exit; fi\n\
@@ -27,7 +27,7 @@ fn with_scripts(name: &str, server: &str, on_request: &str) -> Folder {
 }
 
 #[track_caller]
-fn run(folder: &Folder, code: i32, sets: &[&str]) -> String {
+pub(super) fn run(folder: &Folder, code: i32, sets: &[&str]) -> String {
     let mut arguments = vec!["run", "s.ron", "--program", "sh node.sh"];
     arguments.extend(sets.iter().flat_map(|set| ["--set", set]));
     traced::call(folder, code, &arguments)
