@@ -404,7 +404,7 @@ impl Protocol for SagaOrchestration {
         let mut sagas = orchestrator.database.scan(Sagas).map(|(_, saga)| saga);
         let open =
             sagas.find(|saga| orchestrator.saga_outcome(saga.number).is_none() || saga.held != 0);
-        open.map(|saga| match orchestrator.blocked_compensation(&saga) {
+        open.map(|saga| match orchestrator.blocked_compensation(saga) {
             Some(blocked) => format!("saga {} to finish: {blocked}", saga.number),
             None => format!("saga {} to finish", saga.number),
         })

@@ -236,7 +236,7 @@ fn the_other_seeds_of_an_old_guard_use_the_current_models() {
     assert_contains(&guarded.expect(0, &sweep), &[&both]);
 
     // Only the sweep's own seeds have a wiped disk.
-    let wipes = r#"--set faults[0].do.disk=Wipe --set budget=Unlimited --set guard.seed=None"#;
+    let wipes = "--set faults[0].do.disk=Wipe --set budget=Unlimited --set guard.seed=None";
     let screen = guarded.expect(1, &format!("sweep g.ron -n 200 {REPAIR} {wipes}"));
     assert_contains(&screen, &[&format!("--original --set version={current}")]);
 }

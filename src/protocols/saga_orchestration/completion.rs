@@ -87,11 +87,11 @@ impl Orchestrator {
             self.plan.step(*step).kind == StepKind::Compensable
                 && matches!(saga.step_state(*step), StepState::Done | StepState::Called)
         };
-        let blocked = self.plan.step_ids().filter(is_due).filter_map(|step| {
+        let mut blocked = self.plan.step_ids().filter(is_due).filter_map(|step| {
             let blocking = self.plan.successors(step).find(is_due)?;
             Some([step, blocking].map(|it| &self.plan.step(it).name))
         });
-        let [step, blocking] = blocked.last()?;
+        let [step, blocking] = blocked.next_back()?;
         Some(format!("the compensation of `{step}` is blocked behind that of `{blocking}`"))
     }
 

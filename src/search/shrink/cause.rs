@@ -210,7 +210,7 @@ impl Shrinker<'_> {
 
     fn adopt_if_same_violation(&mut self, candidate: Draft) -> bool {
         let cause = self.evaluate(&candidate);
-        if cause.is_none_or(|cause| cause.needs_omission < self.required.needs_omission) {
+        if cause.is_none_or(|cause| self.required.needs_omission && !cause.needs_omission) {
             return false;
         }
         self.runs += 2;
