@@ -25,7 +25,9 @@ use crate::{
     },
     engine::sim::runner::ProtocolFactory,
     protocols::workload,
-    scenario::{chaos, faults::FaultSpec, guard, model::Scenario, prelude::*, version},
+    scenario::{
+        chaos, faults::FaultSpec, guard, model::Scenario, prelude::*, search_bounds, version,
+    },
 };
 
 /// The number of settings that the help of one error points to.
@@ -33,7 +35,8 @@ const POINTERS_MAX: usize = 2;
 /// The longest path that is searched, such as `protocol.call.timeout`.
 const DEPTH_MAX: usize = 3;
 /// The sections that change what a scenario is for, and so stand for no single setting.
-const UNSEARCHED: [&str; 4] = [chaos::SECTION, guard::SECTION, guard::ORIGINAL, version::FIELD];
+const UNSEARCHED: [&str; 5] =
+    [chaos::SECTION, guard::SECTION, guard::ORIGINAL, search_bounds::SECTION, version::FIELD];
 
 /// How well a setting matches a name, from worst to best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -29,7 +29,9 @@ pub(crate) fn full_paths(registry: &Registry, text: &str, wrong: &str) -> Vec<St
     let schema_in = |all: &[ArgumentSchema], name: &str| {
         all.iter().find(|known| known.name == name).map(|known| (known.form)())
     };
-    for section in SECTIONS.iter().filter(|section| root.field(text, section.name).is_none()) {
+    // Only `explore` adds the bounds of a search, whose names resemble those of settings.
+    let addable = SECTIONS.iter().filter(|it| it.name != crate::scenario::search_bounds::SECTION);
+    for section in addable.filter(|section| root.field(text, section.name).is_none()) {
         walker.visit(section.name, Some((section.form)()), None, 0);
     }
     for field in root.fields() {
