@@ -265,10 +265,18 @@ fn a_released_recording_of_a_near_run_replays() {
 fn a_released_shard_of_a_guard_merges_with_its_near_runs() {
     let folder = Folder::new("shard_of_guard").with_released("73b930af/guards");
     let second_half = "sweep lost_decision.ron -n 4 --set ablate=[] --partition slice:2/2 -f jsonl";
+    let merge = "merge shard_1_of_2.jsonl shard_2_of_2.jsonl";
+
+    // Today's seeds of a guard use other models, so they are not the rest of that sweep.
     let (shard, _) = folder.call(0, &second_half.split(' ').collect::<Vec<_>>());
     folder.write("shard_2_of_2.jsonl", &shard);
+    folder.call(2, &merge.split(' ').collect::<Vec<_>>());
 
-    let merged = &results(&folder, 0, "merge shard_1_of_2.jsonl shard_2_of_2.jsonl")[0];
+    // The release used the guard's version without an override.
+    let saved_version = format!("{second_half} --set version=7");
+    let (shard, _) = folder.call(0, &saved_version.split(' ').collect::<Vec<_>>());
+    folder.write("shard_2_of_2.jsonl", &shard.replace(r#",["version","7"]"#, ""));
+    let merged = &results(&folder, 0, merge)[0];
 
     assert_eq!(merged["ending"], "complete");
     assert_eq!(merged["counts"]["hashes"], "3cb9a9ca729541b2177c64d63387adf8");

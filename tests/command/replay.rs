@@ -10,6 +10,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::programs::assert_contains;
 use serde_json::Value;
 use splitbrain::{
     base::{
@@ -419,7 +420,7 @@ fn dropping_a_message_during_replay_changes_the_verdict_and_can_be_saved_as_a_sc
     let lines = format!("to {}\ndrop {}\nsave {saved}\nq\n", event.0, event.0);
     let output = run_with_stdin(&["replay", "cooperative_termination_helps@1", "-i"], &lines);
     assert_eq!(output.code, Some(0), "{}", output.stderr);
-    assert!(output.stdout.contains("no_blocking  holds     violated"), "{}", output.stdout);
+    assert_contains(&output.stdout, &["no_blocking holds violated"]);
     let again = splitbrain(&["run", &saved, "--seed", "1", "-f", "jsonl"]);
     assert_eq!(
         again.code,
