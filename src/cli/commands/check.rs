@@ -103,7 +103,9 @@ fn check_files(environment: &Environment<'_>, arguments: &Arguments) -> Code {
         environment.print_warnings(file, &warnings);
         if environment.format == Format::Human && file.plan.expect.violations().is_empty() {
             let exemptions = file.plan.exemptions_of_run(&runner.rules(), &results);
+            let missed = file.plan.missed_by_scripted_faults(&results);
             environment.print(&describe_exemptions(&path, &file.plan, &exemptions));
+            environment.print(&describe_missing_faults(&path, &file.plan, &exemptions, &missed));
         }
         if file.plan.is_minimal_run() {
             // After a repair, the scripted faults may never fire.
@@ -143,14 +145,29 @@ fn describe_exemptions(path: &str, plan: &Plan, exemptions: &[Exemption]) -> Str
     };
     let entries: Vec<NotApplicable> = exemptions.iter().map(describe).collect();
     let lines = NotApplicable::lines(&entries);
-    let text: String =
-        lines.iter().map(|line| labelled("n/a", &format!("{path}: {line}"))).collect();
-    match plan.fault_that_reaches(exemptions) {
-        Some(fault) => format!(
-            "{text}help      to test what needs a fault, add this to `faults`:\n          {fault}\n"
-        ),
-        None => text,
+    lines.iter().map(|line| labelled("n/a", &format!("{path}: {line}"))).collect()
+}
+
+/// Lists the properties that the scripted faults have `missed`, and names a fault for all that lack one.
+fn describe_missing_faults(
+    path: &str,
+    plan: &Plan,
+    exemptions: &[Exemption],
+    missed: &[&str],
+) -> String {
+    let mut text = String::new();
+    if !missed.is_empty() {
+        let missed = missed.join(", ");
+        let note = format!(
+            "{path}: the scripted faults do not exercise {missed} in seed 1, so a sweep may be inconclusive"
+        );
+        text += &labelled("note", &note);
     }
+    if !missed.is_empty() || exemptions.iter().any(|it| plan.needs_fault(it.property)) {
+        text += &labelled("help", "to test what needs a fault, add this to `faults`:");
+        text += &format!("          {}\n", plan.rule_of_restarts());
+    }
+    text
 }
 
 fn is_cut_off(runner: &Runner<'_>) -> bool {

@@ -19,7 +19,9 @@ use crate::{
     checkers::{Premise, selection::ONLY},
     engine::{
         api::guarantees::ScenarioInputs,
-        faults::{FaultAction, FaultCondition, FaultRule, Swarm, script::ScriptFallback},
+        faults::{
+            FaultAction, FaultClass, FaultCondition, FaultRule, Swarm, script::ScriptFallback,
+        },
     },
     scenario::{
         plan::{ConfiguredCheck, Plan},
@@ -209,27 +211,43 @@ impl Plan {
         nodes.filter(|node| rules.iter().any(|rule| may_hit(rule, node))).collect()
     }
 
-    /// Returns a fault rule that would reach those of these properties which lack only a fault.
-    pub(crate) fn fault_that_reaches(&self, exemptions: &[Exemption]) -> Option<String> {
-        let checkers = self.checkers();
-        let needs_fault = |exemption: &Exemption| {
-            let mut premises = checkers.iter().zip(&self.checks).flat_map(|(checker, check)| {
-                let is_own = check.properties.iter().any(|it| it.name == exemption.property);
-                if is_own { checker.premises(exemption.property) } else { &[] }
-            });
-            premises.any(|premise| *premise != Premise::NoFault)
-        };
-        let end = self.setup.heal_at.unwrap_or(self.setup.end).min(self.setup.until);
-        exemptions.iter().any(needs_fault).then(|| {
-            format!(
-                r#"(id: "restart", when: Times(count: (2, 4), within: ("0s", "{end}")), do: Crash(node: Any, down: "10ms..100ms"))"#
-            )
+    /// Returns the properties that need a fault, and that a run has not exercised although all its faults
+    /// are scripted. Other seeds have the same faults at the same moments.
+    pub(crate) fn missed_by_scripted_faults(&self, results: &[CheckResult]) -> Vec<&'static str> {
+        if self.setup.rules.iter().any(|rule| rule.when.is_random()) {
+            return Vec::new();
+        }
+        let exemptions = self.exemptions();
+        let unexercised = results.iter().filter(|it| it.verdict == Verdict::NotExercised);
+        unexercised
+            .map(|result| result.property)
+            .filter(|property| exemptions.iter().all(|it| it.property != *property))
+            .filter(|property| self.needs_fault(property))
+            .collect()
+    }
+
+    /// Returns whether a property is exercised only by a fault or a restart.
+    pub(crate) fn needs_fault(&self, property: &str) -> bool {
+        self.checks.iter().zip(self.checkers()).any(|(check, checker)| {
+            check.properties.iter().any(|info| info.name == property)
+                && checker.premises(property).iter().any(|premise| *premise != Premise::NoFault)
         })
+    }
+
+    /// Returns a fault rule that restarts nodes while the clients are busy.
+    pub(crate) fn rule_of_restarts(&self) -> String {
+        let end = self.setup.heal_at.unwrap_or(self.setup.end).min(self.setup.until);
+        let when = format!(r#"Times(count: (2, 4), within: ("0s", "{end}"))"#);
+        format!(r#"(id: "restart", when: {when}, do: Crash(node: Any, down: "10ms..100ms"))"#)
     }
 
     /// Returns whether the only cause of a restart is one scripted crash.
     fn restarts_once(&self) -> bool {
-        let causes: Vec<_> = self.setup.rules.iter().filter(|rule| may_restart(rule)).collect();
+        // These faults show only at the restart that another one causes.
+        let is_latent =
+            |rule: &FaultRule| matches!(rule.what.fault_class(), FaultClass::Rot | FaultClass::Lie);
+        let rules = self.setup.rules.iter();
+        let causes: Vec<_> = rules.filter(|rule| may_restart(rule) && !is_latent(rule)).collect();
         let [rule] = causes[..] else { return false };
         !rule.when.is_random()
             && matches!(rule.what, FaultAction::Crash { .. })

@@ -24,6 +24,8 @@ fn the_restart_of_a_coordinator_exercises_durability_while_a_participant_is_in_d
     let idle = r#"faults.crash.when=At("1500ms")"#;
     let screen = folder.expect(3, &[&sweep[..], &["--set", idle]].concat());
     assert_contains(&screen, &["durability was exercised in 0 of 100 seeds"]);
+    let screen = folder.expect(0, &["check", "s.ron", "--set", idle]);
+    assert_contains(&screen, &["the scripted faults do not exercise durability", "do: Crash("]);
 }
 
 #[test]
@@ -49,6 +51,15 @@ fn check_names_a_fault_that_reaches_what_the_faults_of_a_scenario_cannot() {
     let fault = &screen[screen.find("(id: ").unwrap()..=screen.rfind(')').unwrap()];
     folder.write("s.ron", &scenario(fault));
     folder.expect(0, &["sweep", "s.ron", "-n", "100"]);
+}
+
+#[test]
+fn bit_rot_is_not_taken_for_a_second_restart() {
+    let folder = Folder::new("premises_rot");
+    folder.write("s.ron", &read_file("tests/search/why/models/rot_without_checksum.ron"));
+    let screen =
+        folder.expect(0, &["check", "s.ron", "--set", "ablate=[]", "--set", "expect=Holds"]);
+    assert_contains(&screen, &["recovery.idempotent: it needs two restarts"]);
 }
 
 #[test]
