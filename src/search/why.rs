@@ -232,7 +232,7 @@ fn find_fixes(
         experimenter.allow_half_of_the_rest();
         let mut tried = try_new(experimenter, tier.clone(), &mut designs);
         add_follow_ups(experimenter, found, &mut tried);
-        confirmer.keep_needed_faults(experimenter, &mut tried);
+        confirm::keep_triggered_faults(experimenter, &mut tried);
         confirmer.confirm_all(experimenter, &mut tried);
         candidates.extend(tried);
         if !confirmer.has_fix() {

@@ -132,8 +132,8 @@ impl Report<'_> {
         let plan = self.failing.plan;
         let sets: Vec<_> =
             change.sets.iter().cloned().chain(expecting_no_violation(plan)).collect();
-        let limit = match confirmation.status {
-            FixStatus::Limit => format!("; {}", confirmation.reason),
+        let limit = match (confirmation.status, confirmation.evidence.seeds) {
+            (FixStatus::Limit, _) | (_, Seeds::One(_)) => format!("; {}", confirmation.reason),
             _ => String::new(),
         };
         let note = comment(&format!("The repair of {}, {}{limit}.", plan.name, change.description));
@@ -538,7 +538,7 @@ impl Report<'_> {
             (FixStatus::Rejected, _) => "rejected".to_owned(),
         };
         let cut =
-            confirmation.needs_budget.then(|| format!("{} cut its tests short", self.limit()));
+            confirmation.needs_budget.then(|| format!("{} allowed no further runs", self.limit()));
         let remarks =
             [conclusion, reason.clone()].into_iter().chain(cut).chain(self.how(candidate));
         remarks.filter(|remark| !remark.is_empty()).collect::<Vec<_>>().join("; ")

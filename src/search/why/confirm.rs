@@ -34,7 +34,7 @@ mod successes;
 mod totals;
 
 pub(crate) use self::near::{GuardWriter, NearBaseline, sets_of_design};
-pub(super) use self::other_faults::prefer_robust_fixes;
+pub(super) use self::{avoidance::keep_triggered_faults, other_faults::prefer_robust_fixes};
 use self::{
     near::{NearPass, NearRuns},
     partial::PartialFix,
@@ -126,6 +126,16 @@ impl FixValidation {
             "the protocol needs this step for the property".clone_into(&mut self.reason);
         }
         (self.status, self.needs_budget) = (FixStatus::Fixes, false);
+    }
+
+    /// Withdraws a fix if the budget has ended, because a test that could not run has objected to nothing.
+    fn doubt_unfinished(&mut self, experimenter: &Experimenter<'_>) {
+        let is_open = matches!(self.status, FixStatus::Fixes | FixStatus::Unconfirmed);
+        if is_open && experimenter.remaining() == 0 {
+            (self.status, self.needs_budget) = (FixStatus::Unconfirmed, true);
+            "the swept seeds pass, but its other tests were not finished"
+                .clone_into(&mut self.reason);
+        }
     }
 
     /// Whether the change has passed its sweep, varied faults, more load and later repeats.
@@ -396,7 +406,7 @@ impl<'a> Confirmer<'a> {
         let (totals, near_pass) = match self.sweep_all(experimenter, (change, &plan), is_rare)? {
             Ok(passed) => passed,
             Err(objection) => {
-                return Some(self.excuse_other_failures(&failing, (change, &plan), objection));
+                return Some(self.excuse_other_failure(experimenter, (change, &plan), objection));
             }
         };
         if !self.has_fix() {
@@ -423,7 +433,7 @@ impl<'a> Confirmer<'a> {
             near::try_original(experimenter, change, &mut fix);
         }
         if fix.status > FixStatus::Unconfirmed {
-            return Some(self.excuse_other_failures(&failing, (change, &plan), fix));
+            return Some(self.excuse_other_failure(experimenter, (change, &plan), fix));
         }
 
         self.apply_exceptions(&failing, change, &mut fix);
@@ -435,8 +445,8 @@ impl<'a> Confirmer<'a> {
         if let Some(reason) = self.idle_fault(experimenter, (change, &plan), &totals) {
             return Some(FixValidation::new(FixStatus::Rejected, reason, fix.evidence));
         }
-        let may_refuse =
-            exemptions.is_compared_per_handler || change.restores_step() || change.is_declared;
+        // A system's repair rightly refuses what a race let succeed, so its handlers are compared below.
+        let may_refuse = failing.is_system() || change.restores_step() || change.is_declared;
         if !may_refuse && let Some(rejection) = self.refused_work(experimenter, change) {
             return Some(rejection);
         }
@@ -531,7 +541,8 @@ impl<'a> Confirmer<'a> {
         fix: &mut FixValidation,
     ) {
         if experimenter.failing.has_hosts() {
-            return self.doubt_single_run(plan, fix);
+            self.doubt_single_run(plan, fix);
+            return fix.doubt_unfinished(experimenter);
         }
         // A schedule has neither faults, free timing nor a load to vary.
         let is_scheduled = plan.setup.schedule().is_some();
@@ -553,14 +564,7 @@ impl<'a> Confirmer<'a> {
             }
         }
 
-        if matches!(fix.status, FixStatus::Fixes | FixStatus::Unconfirmed)
-            && experimenter.remaining() == 0
-        {
-            fix.status = FixStatus::Unconfirmed;
-            fix.needs_budget = true;
-            "the swept seeds pass, but its other tests were not finished"
-                .clone_into(&mut fix.reason);
-        }
+        fix.doubt_unfinished(experimenter);
         if fix.status == FixStatus::Fixes && !is_scheduled {
             self.try_slower_work(experimenter, changed, fix);
         }

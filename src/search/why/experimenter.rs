@@ -383,9 +383,12 @@ impl<'a> Experimenter<'a> {
 
     /// Records the failing seed of a changed scenario in full, if the budget allows.
     pub(super) fn capture(&mut self, plan: &Plan) -> Option<Run> {
-        let FailingRun { captured, catch, .. } = self.failing;
-        let run =
-            (self.remaining() > 0).then(|| CapturedRun::of(plan, captured.run.seed, catch).run)?;
+        self.capture_seed(plan, self.failing.captured.run.seed)
+    }
+
+    pub(super) fn capture_seed(&mut self, plan: &Plan, seed: Seed) -> Option<Run> {
+        let catch = self.failing.catch;
+        let run = (self.remaining() > 0).then(|| CapturedRun::of(plan, seed, catch).run)?;
         _ = self.charge(self.failing.cost_of(run.counters.events));
         Some(run)
     }

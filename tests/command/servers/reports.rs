@@ -116,6 +116,17 @@ fn why_names_the_needed_fault_and_the_listed_value_that_repairs_the_failure() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn why_rejects_a_value_that_passes_a_guard_by_refusing_most_writes() {
+    let cluster = Cluster::new("why_quota", (1, "no_sync"), ITEMS, "");
+    cluster.replace("s.ron", "events:", r#"alternatives: {"bug": ["quota"]}, events:"#);
+    let run = cluster.first_failing_seed();
+    cluster.call(0, &["shrink", &run, "--chaos", "--guard", "-o", "guard.ron"]);
+    let screen = cluster.call(3, &["why", "guard.ron", "-v", "-o", "fixed.ron"]);
+    assert_contains(&screen, &["rejected; it makes most operations fail"]);
+}
+
+#[test]
 fn an_exit_is_told_with_the_complaint_before_its_stack_trace() {
     let cluster = Cluster::new("complaint", (1, "none"), ITEMS, "");
     let server = r"sleep 1; printf 'panic: torn\nmain()\n\ta.go:1\n\tb.go:2\n\tc.go:3\n'; exit 2";

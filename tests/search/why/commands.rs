@@ -99,7 +99,8 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
         let is_fix = verdict.starts_with(&format!("fixed in all {seeds} seeds"))
             && counts["properties"][property]["exercised"] != 0;
         return counts["properties"][property]["violated"] == 0
-            && (is_fix || matches!(verdict, "a limit" | "unconfirmed" | "rejected"));
+            && (is_fix
+                || matches!(verdict, "a limit" | "a mitigation" | "unconfirmed" | "rejected"));
     }
     let checks = result["checks"].as_array().unwrap();
     let verdict_on = |name: &str| {
@@ -116,6 +117,7 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
         "still violated"
         | "still violated, in another way"
         | "makes the failure rarer"
+        | "fixes this failure"
         | "a limit" => violated.contains(&property),
         "not a fix" => {
             violated.contains(&property)
@@ -127,6 +129,14 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
             None if reason == "it only postpones the work" => !violated.contains(&property),
             None if reason.starts_with("it only postpones the failure") => {
                 violated.contains(&property)
+            }
+            None if reason.ends_with("no longer fires") => !violated.contains(&property),
+            None if reason.starts_with("it makes most operations fail") => {
+                let operations = &result["counters"]["operations"];
+                reason.contains(&format!(
+                    " {} of {} succeed",
+                    operations["ok"], operations["invoked"]
+                ))
             }
             None => result["counters"]["operations"]["ok"] == 0,
         },
@@ -198,9 +208,7 @@ fn why_labels_a_threshold_as_seed_specific_and_restoring_an_omitted_step_as_a_fi
         millis.parse::<f64>().unwrap() <= 170.0,
         "expected a failing pause of at most 170 ms: {output_text}"
     );
-    assert!(
-        find_by_command(&lines, "ablate=[]").claim.starts_with("fixed in all 100 seeds, and in ")
-    );
+    assert_eq!(find_by_command(&lines, "ablate=[]").claim, "fixed in all 100 seeds");
 }
 
 #[test]
@@ -239,7 +247,7 @@ fn a_sweep_printed_by_why_passes_without_exercising_a_property_that_has_no_bound
 #[test]
 #[ignore = "slow"]
 fn a_command_that_removes_an_unfired_fault_gives_the_claimed_result() {
-    let (output_text, lines) = checked_why("a_copy_keeps_a_dangling_reference@1 --budget 400");
+    let (output_text, lines) = checked_why("a_lost_invalidation@1 --budget 400");
     assert!(lines.iter().any(|line| line.claim.ends_with("no longer fires")), "{output_text}");
 }
 

@@ -148,8 +148,12 @@ fn a_fault_whose_trigger_a_change_removes_is_injected_at_its_former_time() {
     let mut changes =
         result["causes"].as_array().unwrap().iter().map(|it| it["change"].to_string());
     let never = changes.find(|it| it.contains("checkpoint = Never")).unwrap();
-    assert!(never.contains("the fault at its former time"), "{never}");
+    assert!(never.contains("the faults at their former times"), "{never}");
     assert_eq!(recommended_repair(&result), "with the step StopAfterFailedSync");
+
+    // This repair removes the timer whose node the three crashes hit.
+    let result = json("splitbrain why wal/acknowledging_before_the_force_loses@1 --budget 1000");
+    assert_verdict(&result, "acknowledge = EachCommit", "fixes", "");
 }
 
 #[test]

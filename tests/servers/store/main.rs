@@ -14,6 +14,7 @@
 //! | `no_heartbeat` | a backup waits for ever on a connection that the primary has forgotten |
 //! | `strict_log` | the primary exits if its log has a torn end |
 //! | `false_refusal` | the driver answers `fail` when it does not know |
+//! | `quota` | after its first three writes, the primary refuses three in four |
 
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it is a real program")]
 
@@ -24,7 +25,10 @@ use log::Log;
 use std::{
     io::{self, BufRead as _, BufReader, Write as _},
     net::{TcpListener, TcpStream, ToSocketAddrs as _},
-    sync::{Arc, Condvar, Mutex, MutexGuard},
+    sync::{
+        Arc, Condvar, Mutex, MutexGuard,
+        atomic::{AtomicU32, Ordering},
+    },
     thread,
     time::Duration,
 };
@@ -60,6 +64,8 @@ struct Store {
     /// Each write as its request, with the log if this is the primary.
     state: Mutex<(Vec<String>, Option<Log>)>,
     has_grown: Condvar,
+    /// The number of requests to write since the start.
+    writes: AtomicU32,
 }
 
 fn value_of<'a>(entries: &'a [String], key: &str) -> &'a str {
@@ -102,6 +108,10 @@ impl Store {
             ["cas", key, _, new] => format!("set {key} {new}"),
             _ => request.to_owned(),
         };
+        let earlier = self.writes.fetch_add(1, Ordering::Relaxed);
+        if has_bug("quota") && earlier >= 3 && !earlier.is_multiple_of(4) {
+            return "fail over quota".to_owned();
+        }
         log.as_mut().expect("only the primary writes").append(&entry);
         entries.push(entry);
         self.has_grown.notify_all();
@@ -173,7 +183,12 @@ fn main() -> io::Result<()> {
     }
     let primary = (variable("NUMBER") != "1").then(|| "store1".to_owned());
     let state = if primary.is_none() { Log::recover()? } else { (Vec::new(), None) };
-    let store = Arc::new(Store { primary, state: Mutex::new(state), has_grown: Condvar::new() });
+    let store = Arc::new(Store {
+        primary,
+        state: Mutex::new(state),
+        has_grown: Condvar::new(),
+        writes: AtomicU32::new(0),
+    });
     if let Some(primary) = store.primary.clone() {
         let store = Arc::clone(&store);
         thread::spawn(move || {

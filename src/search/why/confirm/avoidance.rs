@@ -1,8 +1,8 @@
 //! Rejects a change that avoids the test instead of passing it.
 //!
 //! ```text
-//!   a fault that the failure needs ─┬─ its trigger has vanished ──▶ injected at its former time
-//!                                   ├─ has no effect in any seed ─▶ rejected
+//!   a fault whose trigger has vanished ──▶ injected at its former time
+//!   a fault that the failure needs ─┬─ has no effect in any seed ─▶ rejected
 //!                                   └─ hits only idle nodes ──────▶ rejected
 //!   without faults ── under half the former share of requests succeeds ──▶ rejected
 //! ```
@@ -41,8 +41,9 @@ pub(super) fn faults_at_their_times(
         }
         let path = fault_path(position, id);
         sets.push((format!("{path}.when"), line(&TriggerSpec::At(injection.at))));
-        if let Some(node) = fault.target_name() {
-            sets.push((format!("{path}.do.node"), line(&TargetNode::Node(node))));
+        if let [node] = injection.what.nodes() {
+            let target = TargetNode::Node(plan.catalog.name(*node));
+            sets.push((format!("{path}.do.node"), line(&target)));
         }
     }
     sets
@@ -93,42 +94,38 @@ fn working_nodes(experimenter: &mut Experimenter<'_>, change: &Change) -> Option
     Some(receivers.iter().map(|receiver| run.catalog.endpoint(*receiver)).collect())
 }
 
-impl Confirmer<'_> {
-    /// Replaces each change that removes the trigger of a needed fault by one that keeps the fault. Near
-    /// runs do the same for a guard.
-    pub(in crate::search::why) fn keep_needed_faults(
-        &self,
-        experimenter: &mut Experimenter<'_>,
-        candidates: &mut [Experiment],
-    ) {
-        let failing = experimenter.failing;
-        if failing.plan.is_minimal_run() || failing.has_hosts() {
-            return;
+/// Replaces each change that removes the trigger of a fault by one that keeps the fault. Near
+/// runs do the same for a guard.
+pub(in crate::search::why) fn keep_triggered_faults(
+    experimenter: &mut Experimenter<'_>,
+    candidates: &mut [Experiment],
+) {
+    let failing = experimenter.failing;
+    if failing.plan.is_minimal_run() || failing.has_hosts() {
+        return;
+    }
+    for candidate in candidates {
+        let Experiment { change, observation, .. } = &*candidate;
+        if !experimenter.helps(candidate) || change.restores_step() {
+            continue;
         }
-        for candidate in candidates {
-            let Experiment { change, observation, .. } = &*candidate;
-            if !experimenter.helps(candidate) || change.restores_step() {
-                continue;
-            }
-            let has_vanished = |position| {
-                self.needed_faults.contains(&position)
-                    && observation.unfired.iter().any(|(unfired, _)| *unfired == position)
-            };
-            let sets = faults_at_their_times(failing.plan, &failing.captured.run, &has_vanished);
-            if sets.is_empty() {
-                continue;
-            }
-            let timed = Change {
-                description: format!("{}, and the fault at its former time", change.description),
-                sets: [change.sets.clone(), sets].concat(),
-                ..change.clone()
-            };
-            if let Some(experiment) = experimenter.try_all(vec![timed]).pop() {
-                *candidate = experiment;
-            }
+        let has_vanished = |position| observation.unfired.iter().any(|it| it.0 == position);
+        let sets = faults_at_their_times(failing.plan, &failing.captured.run, &has_vanished);
+        if sets.is_empty() {
+            continue;
+        }
+        let timed = Change {
+            description: format!("{}, and the faults at their former times", change.description),
+            sets: [change.sets.clone(), sets].concat(),
+            ..change.clone()
+        };
+        if let Some(experiment) = experimenter.try_all(vec![timed]).pop() {
+            *candidate = experiment;
         }
     }
+}
 
+impl Confirmer<'_> {
     /// Says which needed fault no longer hits any work. `changed` has the swept seeds of the change.
     pub(super) fn idle_fault(
         &self,
@@ -180,7 +177,7 @@ impl Confirmer<'_> {
         let (after, evidence) = observe_without_faults(experimenter, change, events_max)?;
         let has_halved = 2 * after.completed * before.requests < before.completed * after.requests;
         let reason = format!(
-            "it makes most operations fail: without faults, {} of {} succeed, instead of {} of {}",
+            "it makes most operations fail; without faults, {} of {} succeed, instead of {} of {}",
             after.completed, after.requests, before.completed, before.requests
         );
         has_halved.then(|| FixValidation::new(FixStatus::Rejected, reason, evidence))

@@ -12,8 +12,8 @@
 
 use super::{
     super::{
-        Change, Experiment, Experimenter, FailingRun, other_targets::other_targets,
-        variations::Variation,
+        Change, Evidence, Experiment, Experimenter, FailingRun, Scope, Seeds,
+        other_targets::other_targets, variations::Variation,
     },
     Confirmer, FixStatus, FixValidation,
     near::sets_of_design,
@@ -66,24 +66,45 @@ impl Confirmer<'_> {
             && changed.declares_guarantee(failing.registry, property)
     }
 
-    /// Accepts a restored safeguard although other runs violate the property, if only an exception that
-    /// does not explain this failure can permit that.
-    pub(super) fn excuse_other_failures(
+    /// Accepts the last omitted step although another run violates the property, if that run comes under
+    /// an exception and this failure does not.
+    pub(super) fn excuse_other_failure(
         &self,
-        failing: &FailingRun<'_>,
+        experimenter: &mut Experimenter<'_>,
         (change, plan): (&Change, &Plan),
         mut objection: FixValidation,
     ) -> FixValidation {
         let is_violation = matches!(objection.status, FixStatus::OnlyThisSeed | FixStatus::Rarer);
         let has_all_steps = change.restores_step() && plan.setup.ablated == 0;
         if is_violation && has_all_steps && self.own_exceptions.is_empty() {
-            objection.exceptions = exceptions_with(failing, change);
+            let explaining = self.exceptions_of_run(experimenter, change, &objection.evidence);
+            objection.exceptions = explaining.unwrap_or_default();
         }
         if !objection.exceptions.is_empty() {
             objection.status = FixStatus::Fixes;
             objection.reason += ", for another reason";
         }
         objection
+    }
+
+    /// Returns the exceptions whose settings and faults the run of this evidence has had.
+    fn exceptions_of_run(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        change: &Change,
+        evidence: &Evidence,
+    ) -> Option<Vec<Exception>> {
+        let failing = experimenter.failing;
+        let Seeds::One(seed) = evidence.seeds else { return None };
+        let in_guard = [sets_of_design(&change.sets), evidence.sets.clone()].concat();
+        let plan = match evidence.scope {
+            Scope::Given => failing.plan_with(&[&change.sets[..], &evidence.sets].concat()),
+            Scope::Near => failing.load_with(&self.near.as_ref()?.text, &in_guard),
+            Scope::Original => failing.original_with(&in_guard),
+        };
+        let run = experimenter.capture_seed(&plan?, seed)?;
+        let setup = &run.finding(&failing.target.property).setup;
+        Some(setup.iter().filter_map(|setting| setting.exception).collect())
     }
 
     /// Makes a change a mitigation if omitted steps explain the failure, and its run still skips one.

@@ -56,7 +56,7 @@ pub(crate) struct NearBaseline {
 /// Near runs that fail often enough to test a change.
 pub(super) struct NearRuns {
     /// The scenario, with `--near` applied.
-    text: String,
+    pub(super) text: String,
     /// The overrides of the faults, which follow those of a change.
     sets: Vec<Override>,
     unchanged: Totals,
