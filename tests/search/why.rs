@@ -10,3 +10,4 @@ mod false_fixes;
 pub(crate) mod repairs;
 mod spellings;
 pub(crate) mod standards;
+mod stories;
