@@ -406,7 +406,7 @@ fn a_profile_supplies_the_options_that_the_command_line_omits() {
     let text = r#"Pipelines(profiles: [
         (name: "change", count: 300, start: 7),
         (name: "night", inherits: "change", seeds: Rotating),
-        (name: "strict", inherits: "change", require_exercised: ["durability=1"]),
+        (name: "strict", inherits: "change", require_exercised: ["atomic_commit.nontriviality=1"]),
     ])"#;
     let file = write_settings(&home, text);
     let sweep = |more: &[&str], variables: &[(&str, &str)]| {
@@ -435,7 +435,7 @@ fn a_profile_supplies_the_options_that_the_command_line_omits() {
     let strict = ["sweep", WINDOW, "--config", &file, "--profile", "strict"];
     let strict = call(&home, &strict);
     assert_eq!(strict.code, Some(3), "{}", strict.stdout);
-    assert!(strict.stdout.contains("durability was exercised in 0"), "{}", strict.stdout);
+    assert!(strict.stdout.contains("nontriviality was exercised in 0"), "{}", strict.stdout);
 }
 
 #[test]
@@ -493,7 +493,7 @@ fn require_exercised_exits_with_3_if_unmet_and_with_2_for_an_unknown_name() {
         Some(0),
         "an expected violation does not require coverage of other properties"
     );
-    let below = sweep("durability=5%");
+    let below = sweep("atomic_commit.nontriviality=5%");
     assert_eq!(below.code, Some(3));
     let printed = below.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(printed.contains("and the minimum is 5"), "{printed}");

@@ -204,6 +204,8 @@ fn checks_reported_as_inapplicable_are_never_exercised_by_swarm_scenarios() {
         reported.retain(|check| plan.protocol != "PrimaryReplica" || *check != "Recovery");
         // Raft does not report the values that it stores, so this check holds without testing it.
         reported.retain(|check| plan.protocol != "Raft" || *check != "ConcurrentWrites");
+        // `Cluster` takes every value that no client has written for a phantom, such as an initial one.
+        reported.retain(|check| *check != "Cluster");
         assert!(reported.len() > 10, "{}: {reported:?}", plan.protocol);
         // The runner withholds the verdicts of these checks, so this calls the checkers directly.
         let plan = with(reported.join(", "));
