@@ -17,6 +17,7 @@ pub mod metrics;
 pub mod observed;
 
 pub mod estimate;
+pub mod failures;
 
 pub mod grid;
 pub mod run;

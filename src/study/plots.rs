@@ -23,9 +23,24 @@ use crate::{
     search::confidence::Interval,
 };
 
-/// Renders the charts of a study as SVG documents, in file order.
-pub fn render_charts(results: &StudyResults<'_>) -> Vec<String> {
-    results.study.charts.iter().map(|chart| build_plot(results, chart).draw()).collect()
+/// A chart as a file in the study's folder.
+pub struct ChartFile {
+    /// The name of the file.
+    pub name: String,
+    /// The chart's heading.
+    pub title: String,
+    /// The SVG document.
+    pub svg: String,
+}
+
+/// Renders the charts of a study, in file order.
+pub fn render_charts(results: &StudyResults<'_>) -> Vec<ChartFile> {
+    let render = |(number, chart)| {
+        let plot = build_plot(results, chart);
+        let name = if number == 1 { "chart.svg".to_owned() } else { format!("chart-{number}.svg") };
+        ChartFile { name, svg: plot.draw(), title: plot.title }
+    };
+    (1..).zip(&results.study.charts).map(render).collect()
 }
 
 fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec) -> XyPlot {
@@ -217,7 +232,14 @@ mod tests {
         )"#;
         let study = load(text).expect("the study is valid");
         assert_eq!([&study.axes[2].name, &study.measures[0].name], ["away", "away"]);
-        let results = StudyResults { study: &study, cells: &[], measured: &[], first: 1, seeds: 1 };
+        let results = StudyResults {
+            study: &study,
+            cells: &[],
+            measured: &[],
+            first: 1,
+            seeds: 1,
+            scenario: "",
+        };
         let [labelled, plain, categorical] =
             [0, 1, 2].map(|nth| build_plot(&results, &study.charts[nth]));
         assert_eq!([labelled.x.label, labelled.y.label], ["downtime (ms)", "requests per order"]);

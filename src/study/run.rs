@@ -11,12 +11,14 @@
 
 use super::{
     estimate::{Estimate, Samples},
+    failures::FailingSeed,
     file::Study,
     grid::GridCell,
     observed::{MetricsCollector, observed},
 };
 use crate::{
     base::ids::Seed,
+    checkers::Verdict,
     engine::sim::{cancel::CANCELLED_MESSAGE, runner::StopReason},
     scenario::plan::Runner,
     search::{
@@ -53,13 +55,23 @@ pub struct CellResult {
     pub estimates: Vec<Estimate>,
     /// The trace hash of the first seed.
     pub first_hash: u128,
+    /// Each seed that is the first to violate some property, in ascending order.
+    pub failing: Vec<FailingSeed>,
 }
 
 /// The samples from one batch of seeds.
 pub struct BlockSamples {
     samples: Vec<Samples>,
     first_hash: u128,
+    failing: Vec<FailingSeed>,
     failure: Option<FailedRun>,
+}
+
+impl BlockSamples {
+    fn append(&mut self, later: Self) {
+        self.samples.iter_mut().zip(later.samples).for_each(|(all, later)| all.append(later));
+        later.failing.into_iter().for_each(|seed| seed.append_if_new(&mut self.failing));
+    }
 }
 
 /// A run that panicked or exceeded the event limit.
@@ -112,7 +124,7 @@ pub fn run(
         Box::new(move |job| worker.run_block(job))
     };
     let mut failure = None;
-    let mut open: Option<(Vec<Samples>, u128)> = None;
+    let mut open: Option<BlockSamples> = None;
     let mut fold = |job: u64, block: BlockSamples| {
         if block.failure.is_some() {
             failure = block.failure.filter(|failure| failure.what != CANCELLED_MESSAGE);
@@ -121,14 +133,12 @@ pub fn run(
         on_block();
         let (cell, block_index) = request.locate_job(job);
         match &mut open {
-            Some((samples, _)) => {
-                samples.iter_mut().zip(block.samples).for_each(|(all, later)| all.append(later));
-            }
-            None => open = Some((block.samples, block.first_hash)),
+            Some(earlier) => earlier.append(block),
+            None => open = Some(block),
         }
         if block_index + 1 == request.blocks_per_cell() {
-            let (samples, first_hash) = open.take().expect("the cell has a block");
-            on_cell(cell, estimate_cell(request.study, &request.cells[cell], &samples, first_hash));
+            let all = open.take().expect("the cell has a block");
+            on_cell(cell, estimate_cell(request.study, &request.cells[cell], all));
         }
         ControlFlow::Continue(())
     };
@@ -139,10 +149,9 @@ pub fn run(
 fn estimate_cell(
     study: &Study,
     cell: &GridCell,
-    samples: &[Samples],
-    first_hash: u128,
+    BlockSamples { samples, first_hash, failing, .. }: BlockSamples,
 ) -> CellResult {
-    let all = study.measures.iter().zip(&cell.metrics).zip(samples);
+    let all = study.measures.iter().zip(&cell.metrics).zip(&samples);
     let estimates = all.map(|((measure, metric), samples)| {
         let factor = measure.metric.unit.factor();
         let Estimate { value, interval, tolerance, trials } = metric.statistic.estimate(samples);
@@ -151,7 +160,7 @@ fn estimate_cell(
         let tolerance = tolerance.map(scaled);
         Estimate { value: value.map(|value| value * factor), interval, tolerance, trials }
     });
-    CellResult { estimates: estimates.collect(), first_hash }
+    CellResult { estimates: estimates.collect(), first_hash, failing }
 }
 
 struct Worker<'o> {
@@ -168,11 +177,11 @@ impl Worker<'_> {
             self.current = Some((cell, request.cells[cell].plan.runner()));
         }
         let samples = vec![Samples::default(); request.study.measures.len()];
-        let mut block = BlockSamples { samples, first_hash: 0, failure: None };
+        let mut block = BlockSamples { samples, first_hash: 0, failing: Vec::new(), failure: None };
         let from = block_index * BLOCK;
         for nth in from..(from + BLOCK).min(request.seeds) {
             let seed = request.first + nth;
-            match self.run_seed(cell, Seed(seed), &mut block.samples) {
+            match self.run_seed(cell, Seed(seed), &mut block) {
                 Ok(hash) if nth == 0 => block.first_hash = hash,
                 Ok(_) => {}
                 Err(message) => {
@@ -189,7 +198,7 @@ impl Worker<'_> {
         &mut self,
         cell: usize,
         seed: Seed,
-        samples: &mut [Samples],
+        block: &mut BlockSamples,
     ) -> Result<u128, String> {
         let (_, runner) = self.current.as_mut().expect("a block begins with a runner");
         let collector = &mut self.collector;
@@ -204,9 +213,13 @@ impl Worker<'_> {
         let GridCell { plan, metrics, .. } = &self.request.cells[cell];
         let outputs = (simulation.counters(), simulation.history());
         let run = observed(&plan.catalog, outputs, &checked, collector);
-        for (metric, samples) in metrics.iter().zip(samples) {
+        for (metric, samples) in metrics.iter().zip(&mut block.samples) {
             metric.sample(&run, samples);
         }
+        let violated =
+            run.judgements.iter().filter(|it| matches!(it.verdict, Verdict::Violated(_)));
+        let properties = violated.map(|result| result.property.to_owned()).collect();
+        FailingSeed { seed: seed.0, properties }.append_if_new(&mut block.failing);
         Ok(checked.hash)
     }
 }

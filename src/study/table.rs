@@ -5,15 +5,16 @@
 //!   1%    3              5.77 % [5.33, 6.25]       5.852 %        screen   csv   json
 //! ```
 //!
-//! The output contains no paths, wall-clock times or host details, so it is deterministic. Text
-//! tables show four significant digits. CSV and JSON keep full precision and give proportions as
-//! fractions.
+//! The output contains no wall-clock times or host details, and its only path is that of the scenario
+//! in commands. Text tables show four significant digits. CSV and JSON keep full precision and give
+//! proportions as fractions.
 
 use super::{
     estimate::Estimate,
     file::{Measure, Study},
     grid::GridCell,
     metrics::Unit,
+    plots::ChartFile,
     run::CellResult,
 };
 use crate::base::order::CollectTree as _;
@@ -24,6 +25,8 @@ use crate::{
 };
 use serde_json::{Value, json};
 use std::fmt::Write as _;
+
+const FAILING_SEEDS: &str = "Smallest failing seeds";
 
 /// The results of a completed study.
 pub struct StudyResults<'a> {
@@ -37,35 +40,48 @@ pub struct StudyResults<'a> {
     pub first: u64,
     /// The number of seeds per combination of settings.
     pub seeds: u64,
+    /// The path of the base scenario, for the commands that reproduce failures.
+    pub scenario: &'a str,
 }
 
 impl StudyResults<'_> {
-    /// Renders the title, finding, table and footnotes for a terminal.
+    /// Renders the title, finding, table, footnotes and failing seeds for a terminal.
     pub fn screen(&self) -> String {
         let Study { title, finding, .. } = self.study;
         let mut heading = format!("{}\n", sanitize(title));
         if !finding.is_empty() {
             heading += &format!("{}\n", sanitize(finding));
         }
-        format!("{heading}\n{}\n{}", self.rows(), self.footnotes())
+        let mut screen = format!("{heading}\n{}\n{}", self.rows(), self.footnotes());
+        let failing = self.failing_seeds();
+        if !failing.is_empty() {
+            screen += &format!("\n{FAILING_SEEDS}:\n{failing}");
+        }
+        screen
     }
 
-    /// Renders the results as Markdown, to accompany the charts.
-    pub fn caption(&self) -> String {
+    /// Renders the results as a page of Markdown, for the folder that has these charts.
+    pub fn page(&self, charts: &[ChartFile]) -> String {
         let Study { title, finding, .. } = self.study;
-        let title = escape_markdown(title);
-        let gap = if finding.is_empty() { "" } else { "\n\n" };
-        let finding = escape_markdown(finding);
-        let table = format!("{}\n{}", self.rows(), self.footnotes());
-        let mut fence = "```".to_owned();
-        while table.contains(&fence) {
-            fence.push('`');
+        let mut blocks = vec![format!("# {}", escape_markdown(title))];
+        if !finding.is_empty() {
+            blocks.push(escape_markdown(finding));
         }
-        format!("# {title}\n\n{finding}{gap}{fence}text\n{table}{fence}\n")
+        for ChartFile { name, title, .. } in charts {
+            blocks.push(format!("![{}]({name})", escape_markdown(title)));
+        }
+        blocks.push(code_block(&format!("{}\n{}", self.rows(), self.footnotes())));
+        let failing = self.failing_seeds();
+        if !failing.is_empty() {
+            blocks.push(format!("## {FAILING_SEEDS}"));
+            blocks.push("Run these commands in the folder in which the study was run.".to_owned());
+            blocks.push(code_block(&failing));
+        }
+        blocks.join("\n\n") + "\n"
     }
 
     /// Returns a cell's label on each axis.
-    fn labels(&self, cell: &GridCell) -> Vec<String> {
+    pub(super) fn labels(&self, cell: &GridCell) -> Vec<String> {
         let axes = self.study.axes.iter().zip(&cell.points);
         axes.map(|(axis, point)| sanitize(&axis.points[*point].label)).collect()
     }
@@ -195,7 +211,7 @@ impl StudyResults<'_> {
             let columns = &columns[..4 + usize::from(measure.closed_form.is_some())];
             header.extend(columns.iter().map(|end| csv_cell(&format!("{}{end}", measure.name))));
         }
-        let mut table = header.join(",") + ",seeds\n";
+        let mut table = header.join(",") + ",seeds,failing_seed\n";
         let number =
             |number: Option<f64>| number.map_or(String::new(), |number| number.to_string());
         for (cell, measured) in self.cells.iter().zip(self.measured) {
@@ -209,7 +225,8 @@ impl StudyResults<'_> {
                     row.push(number(cell.closed_forms[index]));
                 }
             }
-            _ = writeln!(table, "{},{}", row.join(","), self.seeds);
+            let failing = measured.failing.first().map(|it| it.seed.to_string());
+            _ = writeln!(table, "{},{},{}", row.join(","), self.seeds, failing.unwrap_or_default());
         }
         table
     }
@@ -251,6 +268,7 @@ impl StudyResults<'_> {
             "first_seed": self.first.to_string(),
             "seeds": self.seeds,
             "measures": measures,
+            "failing_seeds": self.failing_seeds_json(cell, &measured.failing),
         })
     }
 
@@ -337,6 +355,15 @@ fn aligned(rows: &[Vec<String>]) -> String {
         text.push('\n');
     }
     text
+}
+
+/// Fences lines so that none of them can end the block.
+fn code_block(lines: &str) -> String {
+    let mut fence = "```".to_owned();
+    while lines.contains(&fence) {
+        fence.push('`');
+    }
+    format!("{fence}text\n{lines}{fence}")
 }
 
 /// Escapes Markdown and HTML syntax, so that the text renders literally.

@@ -123,7 +123,50 @@ fn output_files(folder: &Path) -> BTreeMap<String, String> {
 fn run_study(study: &str, out: &Path, more: &[&str]) -> (String, BTreeMap<String, String>) {
     let output = call(&[&["study", study, "--out", out.to_str().unwrap()], more].concat());
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    (text(&output.stdout), output_files(out))
+    // Commands name the scenario in the output folder.
+    let neutral = |text: String| text.replace(out.to_str().unwrap(), "OUT");
+    let files = output_files(out).into_iter().map(|(name, text)| (name, neutral(text)));
+    (neutral(text(&output.stdout)), files.collect())
+}
+
+// Failing seeds.
+
+#[test]
+fn each_cell_with_violations_names_its_smallest_failing_seed_and_a_command_that_reproduces_it() {
+    let home = folder("failing seeds");
+    let in_home = |arguments: &[&str]| splitbrain(arguments).current_dir(&home).output().unwrap();
+    let study = ["study", "fsync_policy", "-n", "3", "--start", "2", "--out", "it's out"];
+    let screen = text(&in_home(&study).stdout);
+    // This time the cells come from the cache.
+    let document = in_home(&[&study[..], &["--format", "json"]].concat()).stdout;
+    let document: serde_json::Value = serde_json::from_slice(&document).unwrap();
+    let files = output_files(&home.join("it's out"));
+    assert!(["](chart.svg)", "](chart-2.svg)"].iter().all(|it| files["README.md"].contains(it)));
+
+    let mut smallest = Vec::new();
+    for (cell, row) in
+        document["cells"].as_array().unwrap().iter().zip(files["table.csv"].lines().skip(1))
+    {
+        let failing = &cell["failing_seeds"][0];
+        let seed = failing["seed"].as_str().unwrap_or_default();
+        assert_eq!(row.rsplit(',').next(), Some(seed));
+        assert_eq!(seed.is_empty(), cell["measures"]["lost acknowledged writes"]["value"] == 0.0);
+        smallest.push(seed);
+        let Some(command) = failing["reproduce"].as_str() else { continue };
+        assert!(screen.contains(command) && files["README.md"].contains(command), "{screen}");
+
+        let last: u64 = seed.parse().unwrap();
+        for earlier in 2..=last {
+            let line = command.replace(&format!("@{last}"), &format!("@{earlier}"));
+            let line = line.replacen("splitbrain", "\"$0\"", 1);
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &line, env!("CARGO_BIN_EXE_splitbrain")]).current_dir(&home);
+            let printed = text(&shell.output().unwrap().stdout);
+            let expected = if earlier == last { "VIOLATED  recovery.acknowledged" } else { "PASS" };
+            assert!(printed.contains(expected), "{line}: {printed}");
+        }
+    }
+    assert!(smallest.contains(&"") && smallest.iter().any(|seed| *seed > "2"), "{smallest:?}");
 }
 
 // Identical output.
@@ -199,7 +242,7 @@ fn a_cached_study_cell_is_reused_unless_its_runs_changed_or_fresh_is_requested()
     assert_eq!(run_study(&study, &home, &["--csv"]).0, whole.0);
     // Different seeds have different cache keys.
     let other = run_study(&study, &home, &["--csv", "-n", "64"]).0;
-    assert!(other.lines().nth(1).unwrap().ends_with(",64"), "{other}");
+    assert!(other.lines().nth(1).unwrap().contains(",64,"), "{other}");
 }
 
 /// Waits until the child process has written `cells` lines to its result cache, or has exited.

@@ -7,7 +7,9 @@
 //!                       DIR/incomplete.csv ◀── Ctrl-C: the complete cells, which stay cached
 //! ```
 //!
-//! The output does not depend on threads, paths or interruptions: a resumed study produces the same
+//! An inline scenario is saved as DIR/scenario.ron if the command for a failing seed needs it.
+//!
+//! The output does not depend on threads or interruptions: a resumed study produces the same
 //! bytes as an uninterrupted one. A cached cell is reused only if its key (text, metrics, seeds,
 //! epochs) matches and its first seed still has the same trace hash, which detects a changed
 //! protocol.
@@ -56,6 +58,8 @@ use std::{
 
 /// The file for the partial table of an interrupted study.
 const INCOMPLETE: &str = "incomplete.csv";
+/// The file for an inline scenario.
+const SCENARIO: &str = "scenario.ron";
 
 /// Arguments of `study`.
 #[derive(Debug, clap::Args)]
@@ -101,8 +105,8 @@ struct StudySession<'a> {
     arguments: &'a Arguments,
     study: Study,
     cells: Vec<GridCell>,
-    /// The scenario file, if the study names one.
-    scenario: Option<PathBuf>,
+    /// The scenario file that the study names, or the one to which its inline scenario is saved.
+    scenario: PathBuf,
     first_seed: u64,
     seeds: u64,
     out: PathBuf,
@@ -144,6 +148,7 @@ impl<'a> StudySession<'a> {
         }
         let folder = || Path::new("reports/studies").join(stem(path));
         let out = arguments.out.clone().unwrap_or_else(folder);
+        let scenario = scenario.unwrap_or_else(|| out.join(SCENARIO));
         Ok(Self { environment, arguments, study, cells, scenario, first_seed: first, seeds, out })
     }
 
@@ -156,12 +161,16 @@ impl<'a> StudySession<'a> {
         let mut complete = measured.iter().map(Option::is_some);
         self.cells.retain(|_| complete.next().expect("there is one entry per cell"));
         let measured: Vec<CellResult> = measured.into_iter().flatten().collect();
+        if measured.iter().any(|cell| !cell.failing.is_empty()) {
+            self.save_inline_scenario();
+        }
         let table = StudyResults {
             study: &self.study,
             cells: &self.cells,
             measured: &measured,
             first: self.first_seed,
             seeds: self.seeds,
+            scenario: &self.scenario.display().to_string(),
         };
         if measured.len() < planned {
             return self.report_interrupted(&table, planned);
@@ -171,6 +180,15 @@ impl<'a> StudySession<'a> {
         match self.write(&table) {
             Ok(()) => code,
             Err(error) => code.or_secondary(self.environment.usage_error(&error)),
+        }
+    }
+
+    fn save_inline_scenario(&self) {
+        let BaseScenario::Inline(span) = self.study.base else { return };
+        // Its lines stay as they are, because a string can have several.
+        let text = format!("{}\n", span.of(&self.study.text));
+        if let Err(error) = self.environment.write_scenario(&self.scenario, &text) {
+            self.environment.eprint(&format!("note: {error}\n"));
         }
     }
 
@@ -293,10 +311,8 @@ impl<'a> StudySession<'a> {
     /// Reports a run that panicked or hit the event limit.
     fn report_run_error(&self, FailedRun { cell, seed, what: message }: &FailedRun) -> Code {
         let message = message.replace('\n', " ");
-        let scenario = match &self.scenario {
-            Some(path) => path.display().to_string(),
-            None => "the scenario in the study".to_owned(),
-        };
+        self.save_inline_scenario();
+        let scenario = self.scenario.display().to_string();
         let command = run_command(&scenario, *seed, &self.cells[*cell].edits);
         self.environment.eprint(&format!(
             "the study stopped because a run did not finish: {message}\n  {command}\n"
@@ -330,12 +346,12 @@ impl<'a> StudySession<'a> {
     }
 
     fn write(&self, table: &StudyResults<'_>) -> Result<(), String> {
-        let mut files =
-            vec![("table.csv".to_owned(), table.csv()), ("README.md".to_owned(), table.caption())];
-        for (nth, picture) in render_charts(table).into_iter().enumerate() {
-            let name = if nth == 0 { "chart.svg".into() } else { format!("chart-{}.svg", nth + 1) };
-            files.push((name, picture));
-        }
+        let charts = render_charts(table);
+        let mut files = vec![
+            ("table.csv".to_owned(), table.csv()),
+            ("README.md".to_owned(), table.page(&charts)),
+        ];
+        files.extend(charts.into_iter().map(|chart| (chart.name, chart.svg)));
         for (name, text) in &files {
             file_io::write(&self.out.join(name), text)?;
         }

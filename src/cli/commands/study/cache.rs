@@ -1,7 +1,7 @@
 //! The on-disk cache of a study's results, with one line per complete cell.
 //!
 //! ```text
-//!   DIR/cells.jsonl    {"key":"…","first_hash":"…","estimates":[["bits","bits","bits","n"],…]}
+//!   DIR/cells.jsonl    {"key":"…","first_hash":"…","estimates":[["bits","bits","bits","n"],…],"failing":[…]}
 //! ```
 //!
 //! The file is append-only, and a line torn by a crash is ignored. Floats are stored as bit
@@ -11,7 +11,7 @@ use crate::{
     base::table::Table,
     cli::support::file_io,
     search::confidence::Interval,
-    study::{estimate::Estimate, run::CellResult},
+    study::{estimate::Estimate, failures::FailingSeed, run::CellResult},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -40,6 +40,7 @@ struct CacheLine {
     key: String,
     first_hash: String,
     estimates: Vec<EstimateBits>,
+    failing: Vec<FailingSeed>,
 }
 
 impl CellCache {
@@ -97,6 +98,7 @@ impl CellCache {
             key: key.to_owned(),
             first_hash: format!("{:032x}", measured.first_hash),
             estimates: estimates.collect(),
+            failing: measured.failing.clone(),
         };
         let line = serde_json::to_string(&row).expect("rows serialize") + "\n";
         let written = self.file.as_mut().map_or(Ok(()), |file| file.write_all(line.as_bytes()));
@@ -122,5 +124,6 @@ fn parse_line(line: &str) -> Option<(CacheLine, CellResult)> {
     });
     let estimates = estimates.collect::<Option<Vec<_>>>()?;
     let first_hash = u128::from_str_radix(&row.first_hash, 16).ok()?;
-    Some((row, CellResult { estimates, first_hash }))
+    let failing = row.failing.clone();
+    Some((row, CellResult { estimates, first_hash, failing }))
 }
