@@ -15,8 +15,14 @@
     reason = "the tests start a browser and measure its response time"
 )]
 
+#[path = "../src/base/amount.rs"]
+mod amount;
 #[path = "browser/cards.rs"]
 mod cards;
+#[path = "browser/cluster_log.rs"]
+mod cluster_log;
+#[path = "browser/corpus.rs"]
+mod corpus;
 #[path = "browser/driver.rs"]
 mod driver;
 #[path = "browser/hostile.rs"]
@@ -27,12 +33,22 @@ mod layout;
 mod playground;
 #[path = "browser/playground_exercises.rs"]
 mod playground_exercises;
+#[path = "browser/playground_fixes.rs"]
+mod playground_fixes;
+#[path = "browser/playground_input.rs"]
+mod playground_input;
+#[path = "browser/playground_labels.rs"]
+mod playground_labels;
 #[path = "browser/playground_page.rs"]
 mod playground_page;
+#[path = "browser/playground_redraws.rs"]
+mod playground_redraws;
 #[path = "browser/playground_story.rs"]
 mod playground_story;
 #[path = "browser/playground_typing.rs"]
 mod playground_typing;
+#[path = "common/repository.rs"]
+mod repository;
 
 use driver::Browser;
 use serde_json::{Value, json};
@@ -200,7 +216,11 @@ fn a_report_page_loads_without_console_errors_or_network_requests() {
         .run
         .judgements
         .iter()
-        .map(|one| format!("{} {}", one.property, one.verdict.word().replace('_', " ")))
+        .map(|one| match one.verdict {
+            // The scenario's crash rules out its one property that is not exercised.
+            Verdict::NotExercised => format!("{} not applicable", one.property),
+            _ => format!("{} {}", one.property, one.verdict.word()),
+        })
         .collect();
     let actual = shown.evaluate("[...document.querySelectorAll('.chip')].map((one) => one.textContent.slice(2).replace(/\\s+/g, ' '))");
     assert_eq!(actual, json!(chips));
@@ -667,6 +687,23 @@ fn keyboard_shortcuts_navigate_filter_zoom_and_search_the_report() {
     assert_eq!(press("\u{e015}"), before + 1);
     assert_eq!(shown.evaluate("document.activeElement.dataset.key"), (before + 1).to_string());
     shown.assert_console_empty();
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_focus_hides_no_match_of_a_search_and_other_filters_say_how_many_they_hide() {
+    let _alone = lock_browser();
+    let shown = open_window_scenario("#f=violation&q=t3");
+    let hidden = "__sb.found().filter((event) => !__sb.layout().shown.includes(event)).length";
+    assert!(shown.number("__sb.found().length") > 10);
+    assert_eq!(shown.number(hidden), 0);
+
+    shown.browser.open_file(&shown.path, "#f=&q=node%3Dp1&hide=p1");
+    let count = shown.number(hidden);
+    let said = shown.evaluate("document.getElementById('found').textContent");
+    assert_eq!(said, format!("{count} matches, {count} hidden"));
+    shown.browser.keys("n");
+    assert_eq!(shown.number(hidden), 0, "going to a hidden match shows it");
 }
 
 #[test]

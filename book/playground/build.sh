@@ -28,6 +28,8 @@ command -v mdbook >/dev/null || fail "mdbook is missing; add it with: cargo inst
 
 # Prints the same module as `report::page::viewer_module`; tests/javascript/wasm.mjs compares them.
 viewer_module() {
+    cat src/report/page/focus.js
+    echo 'export { keepingFocus };'
     echo 'export function createViewer(data) {'
     sed -n '/^const SHARED_SCRIPTS/,/^];/s/^ *"\(.*\)",$/\1/p' src/report/page/document.rs |
         while read -r script; do cat "src/report/page/$script"; done

@@ -46,6 +46,7 @@ mod traced;
 mod waiting;
 pub(super) mod waterfall;
 
+pub(super) use cluster::cluster_sentences;
 pub(super) use disk_faults::effects as disk_effects;
 pub(super) use file_names::{describe_series, is_same_series};
 pub(crate) use follow::{Followed, follow};

@@ -38,6 +38,7 @@ pub(super) use self::{
 };
 pub(crate) use self::{
     endless::EndlessExchange,
+    faults::never_fired,
     longer_run::LongerRun,
     not_tried::{NextSearch, NotTried},
     omitted_steps::{OmittedStep, reached_omissions, reached_steps},
@@ -178,7 +179,7 @@ impl Untested {
         warnings.extend(requests::cut_short(plan, simulation));
         warnings.extend(follow_ups::unsent(plan, simulation));
         warnings.extend(model::of_run(plan, simulation, results));
-        Self { warnings, unfired: faults::never_fired(plan, &rules) }
+        Self { warnings, unfired: never_fired(plan, &rules) }
     }
 }
 

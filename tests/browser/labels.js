@@ -8,7 +8,7 @@
 // A script cannot see into an image, so the caller opens each returned SVG image as a page of its own.
 
 /** @typedef {{left: number, right: number, top: number, bottom: number}} Edges */
-/** @typedef {Edges & {text: string, source: object, layer: Element}} Label */
+/** @typedef {Edges & {text: string, source: object, layer: Element, fontSize?: number}} Label Only a canvas gives its font size. */
 
 /** In pixels. Layout rounds by less. */
 const TOLERANCE = 1.5;
@@ -44,8 +44,9 @@ function isShown(element) {
  * @param {Edges} line
  * @param {Element} element
  * @param {(fault: string) => void} report
+ * @param {boolean} acceptsTooltip
  */
-function confine(line, element, report) {
+function confine(line, element, report, acceptsTooltip = true) {
   const edges = { ...line }, root = document.documentElement;
   let layer = null, scrolls = false;
   for (let box = /** @type {Element | null} */ (element); box; box = box.parentElement) {
@@ -56,7 +57,7 @@ function confine(line, element, report) {
       const { left, right, top, bottom } = box.getBoundingClientRect();
       const isCutAcross = edges.left < left - TOLERANCE || edges.right > right + TOLERANCE;
       const isCutDown = !scrolls && (edges.top < top - TOLERANCE || edges.bottom > bottom + TOLERANCE);
-      const hasTooltip = (textOverflow === "ellipsis" || webkitLineClamp !== "none") && element.closest("[title]")?.getAttribute("title")?.includes(element.textContent?.trim() ?? "");
+      const hasTooltip = acceptsTooltip && (textOverflow === "ellipsis" || webkitLineClamp !== "none") && element.closest("[title]")?.getAttribute("title")?.includes(element.textContent?.trim() ?? "");
       if (isCutAcross && /auto|scroll/.test(overflowX)) report(`needs sideways scrolling in ${nameOf(box)}`);
       else if ((isCutAcross || isCutDown) && !hasTooltip) report(`is clipped by ${nameOf(box)}`);
       Object.assign(edges, { left: Math.max(edges.left, left), right: Math.min(edges.right, right) });
@@ -71,10 +72,12 @@ function confine(line, element, report) {
 
 /**
  * @param {Set<string>} faults
+ * @param {Element} root
+ * @param {boolean} acceptsTooltip
  * @returns {Label[]}
  */
-function textLabels(faults) {
-  const labels = [], range = new Range(), walker = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
+function textLabels(faults, root = document.documentElement, acceptsTooltip = true) {
+  const labels = [], range = new Range(), walker = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
   for (let node = walker.nextNode(); node; node = walker.nextNode()) {
     const element = node.parentElement, text = node.textContent ?? "";
     if (!element || !text.trim() || !isShown(element)) continue;
@@ -85,7 +88,7 @@ function textLabels(faults) {
       for (const { left, right, top, bottom, width, height } of range.getClientRects()) {
         if (width === 0 || height === 0) continue;
         const line = { left, right, top: top + height * LEADING, bottom: bottom - height * LEADING };
-        labels.push({ ...confine(line, element, (fault) => faults.add(`${quoted(text)} ${fault}`)), text, source: node });
+        labels.push({ ...confine(line, element, (fault) => faults.add(`${quoted(text)} ${fault}`), acceptsTooltip), text, source: node });
       }
     }
   }
@@ -115,7 +118,7 @@ async function canvasLabels() {
     const { actualBoundingBoxLeft: left, actualBoundingBoxRight: right, actualBoundingBoxAscent: up, actualBoundingBoxDescent: down } = this.measureText(text);
     const edges = placed(this, x - left, y - up, left + right, up + down), { width, height } = this.canvas;
     // The canvas is a window on a larger drawing.
-    if (this.canvas.isConnected && overlap(edges, { left: 0, top: 0, right: width, bottom: height })) labels.push({ ...edges, text, source: {}, layer: this.canvas });
+    if (this.canvas.isConnected && overlap(edges, { left: 0, top: 0, right: width, bottom: height })) labels.push({ ...edges, text, source: {}, layer: this.canvas, fontSize: Number(/([\d.]+)px/.exec(this.font)?.[1]) });
     fillText.call(this, text, x, y, widthMax);
   };
   pen.fillRect = function (...area) {
@@ -137,19 +140,27 @@ async function canvasLabels() {
 }
 
 /**
+ * @param {Label[]} labels
+ * @param {Set<string>} faults
+ */
+function findOverlaps(labels, faults) {
+  labels.sort((a, b) => a.top - b.top).forEach((label, index) => {
+    for (let next = index + 1; next < labels.length && labels[next].top < label.bottom; next++) {
+      const other = labels[next];
+      if (other.layer === label.layer && other.source !== label.source && overlap(label, other)) faults.add(`${quoted(label.text)} overlaps ${quoted(other.text)} in ${nameOf(label.layer)}`);
+    }
+  });
+}
+
+/**
  * Returns a sentence for each fault of the page, and the addresses of its SVG images.
  * @returns {Promise<{faults: string[], images: string[]}>}
  */
 async function inspectLabels() {
   /** @type {Set<string>} */
   const faults = new Set();
-  const root = document.documentElement, labels = [...(await canvasLabels()), ...textLabels(faults)].sort((a, b) => a.top - b.top);
-  labels.forEach((label, index) => {
-    for (let next = index + 1; next < labels.length && labels[next].top < label.bottom; next++) {
-      const other = labels[next];
-      if (other.layer === label.layer && other.source !== label.source && overlap(label, other)) faults.add(`${quoted(label.text)} overlaps ${quoted(other.text)} in ${nameOf(label.layer)}`);
-    }
-  });
+  const root = document.documentElement;
+  findOverlaps([...(await canvasLabels()), ...textLabels(faults)], faults);
   if (root instanceof HTMLElement && root.scrollWidth > root.clientWidth) faults.add(`the page scrolls sideways by ${root.scrollWidth - root.clientWidth} px`);
   const images = [...document.querySelectorAll("img")].filter(isShown);
   for (const image of images) {

@@ -7,10 +7,9 @@
 use super::{
     hostile::{ATTRIBUTE_INJECTION, SCRIPT_INJECTION},
     lock_browser,
-    playground_page::{ENTER, ESCAPE, PROGRAM, Page, RIGHT, TAB, on_each_back_end},
+    playground_page::{ENTER, ESCAPE, Page, RIGHT, TAB, on_each_back_end},
 };
 use serde_json::json;
-use std::{path::Path, process::Command};
 
 const TWO_PHASE_COMMIT: &str = "#scenario=two_phase_commit/happy_path";
 const CHECKOUT: &str = "#scenario=system/checkout";
@@ -78,7 +77,7 @@ fn crashing_the_coordinator_blocks_the_participants() {
         page.press(ESCAPE);
 
         page.click("#why");
-        assert!(page.text("#causes ul").contains("without the crash"));
+        assert!(page.text("#causes [data-group=cause]").contains("without the crash"));
         page.click("#causes li button[aria-label*='without the crash']");
         assert_eq!(outcome(page), "holds");
         page.click("#undo");
@@ -152,12 +151,16 @@ fn omitting_a_step_leads_to_a_failing_seed_that_can_be_shrunk() {
         assert_eq!(page.text("#expectation"), "The scenario expects this violation.");
         page.click("#why");
         assert_eq!(page.count("#incomplete"), 0);
-        page.click("#causes li button");
+        page.press(ESCAPE);
+        open_tab(page, "steps");
+        page.click("#step-ForceDecision");
         assert_eq!(outcome(page), "unmet");
         let expectation = page.text("#expectation");
         let (_, reason) = expectation.split_once("): ").expect("a reason follows");
         let (missing, _) = reason.split_once(" not violated").expect("a violation is missing");
         assert!(missing.contains(&summary), "{expectation}");
+        page.click("#expect-holds");
+        assert_eq!(outcome(page), "holds");
     });
 }
 
@@ -192,7 +195,7 @@ fn a_fault_is_drawn_from_the_response_of_its_run_without_further_requests() {
         page.open(TWO_PHASE_COMMIT);
         page.click("[data-node=c]");
         open_tab(page, "overview");
-        intercept(page, "(...args) => ((window.sent ??= []).push(args[0].type), send(...args))");
+        page.intercept("(...args) => ((window.sent ??= []).push(args[0].type), send(...args))");
         page.click("#crash");
         assert_eq!(page.status("c"), "down");
         assert_eq!(page.string("window.sent.join()"), "edit,run");
@@ -241,25 +244,11 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
         open_tab(page, "cluster");
         assert_eq!(page.status("c"), "down", "the link has the time");
 
-        let name = format!("downloads-{}-{}", std::process::id(), page.is_static);
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        std::fs::create_dir_all(&folder).expect("the folder can be created");
-        page.browser.download_to(&folder);
         page.open(&fragment.replace("happy_path", "my-lesson"));
-        page.click("#download");
-        page.wait_for_file(&folder.join("my-lesson.ron"));
-        let command = page.text("#notice-text");
-        let (_, arguments) =
-            command.split_once("splitbrain ").expect("the text has a splitbrain command");
-        let output = Command::new(PROGRAM)
-            .args(arguments.split(' '))
-            .arg("--verbose")
-            .current_dir(&folder)
-            .output();
-        let screen = String::from_utf8(output.expect("the program starts").stdout)
-            .expect("the output is UTF-8");
+        let output = page.run_download(&["--verbose"]);
+        assert!(page.text("#notice-text").contains("run my-lesson.ron"));
+        let screen = String::from_utf8_lossy(&output.stdout);
         assert!(screen.contains(&format!("trace {hash}")), "{screen}");
-        std::fs::remove_dir_all(&folder).expect("the folder can be removed");
 
         page.open(&fragment[..fragment.len() - 20]);
         assert!(page.text("#notice-text").contains("damaged"));
@@ -420,8 +409,7 @@ fn a_seed_search_shows_progress_and_can_be_cancelled() {
         // The first text waits for its run, and the second is queued behind it.
         page.open(TWO_PHASE_COMMIT);
         open_tab(page, "text");
-        intercept(
-            page,
+        page.intercept(
             "(request, {signal}) => new Promise((_, reject) => signal.aborted ? reject() : (signal.onabort = reject))",
         );
         for word in ["/*first*/", "/*second*/"] {
@@ -436,8 +424,7 @@ fn a_seed_search_shows_progress_and_can_be_cancelled() {
 
         page.open(TWO_PHASE_COMMIT);
         crash(page, "c");
-        intercept(
-            page,
+        page.intercept(
             "async (request, options) => ({...await send({...request, budget: 2}, options), timed_out: true})",
         );
         page.click("#why");
@@ -448,14 +435,6 @@ fn a_seed_search_shows_progress_and_can_be_cancelled() {
             page.text("#notice-text").starts_with("Not minimal: shrinking reached the time limit")
         );
     });
-}
-
-/// Replaces the back end's `request` by a function, which can call the original as `send`.
-fn intercept(page: &Page<'_>, function: &str) {
-    page.eval(&format!(
-        "import('./session.js').then(({{backend}}) => {{ \
-         const send = backend.request; backend.request = {function}; }})"
-    ));
 }
 
 #[test]

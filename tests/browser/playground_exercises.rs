@@ -47,7 +47,8 @@ fn assert_same_as_command_line(page: &Page<'_>, folder: &str, code: i32) {
             .split_once(&format!("{file}: {outcome}\n"))
             .expect("the command line prints the same outcome");
         let (_goal, below) = below.split_once('\n').expect("the output has a line for the goal");
-        assert_eq!(below.split("\n\n").next(), Some(lines.trim_end()));
+        // The page shows as code what the command puts in backticks.
+        assert_eq!(below.replace('`', "").split("\n\n").next(), Some(lines.trim_end()));
     }
 }
 
@@ -92,7 +93,10 @@ fn an_exercise_solved_in_the_browser_gets_the_same_results_as_exercise_verify() 
         let is_ticked = || page.text("#exercise-choice option").starts_with('✔');
         page.open("#exercise=0");
         assert!(is_ticked(), "the exercise must stay marked as solved after a reload");
+        assert_eq!(page.text("#score"), "10 of 10 points");
+        assert_eq!(page.count("#debrief:not([hidden]) a[href^='#exercise=']"), 1);
         page.enter(LOSS, "0.5%");
+        assert_eq!(page.eval("$('#debrief').hidden"), true);
         assert!(!is_ticked(), "editing the answer must clear the solved mark");
         page.open("#exercise=0");
         assert!(!is_ticked());

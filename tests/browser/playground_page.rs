@@ -14,7 +14,7 @@ use std::{
     io::{BufRead, BufReader, Write},
     net::{TcpListener, TcpStream},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
@@ -23,6 +23,9 @@ pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_splitbrain");
 // WebDriver's codes for keys.
 pub(crate) const TAB: &str = "\u{E004}";
 pub(crate) const ENTER: &str = "\u{E007}";
+pub(crate) const SHIFT: &str = "\u{E008}";
+pub(crate) const CONTROL: &str = "\u{E009}";
+pub(crate) const ALT: &str = "\u{E00A}";
 pub(crate) const ESCAPE: &str = "\u{E00C}";
 pub(crate) const RIGHT: &str = "\u{E014}";
 
@@ -119,6 +122,39 @@ impl Page<'_> {
         self.wait_until_ready();
     }
 
+    /// Opens a scenario's text as a shared link does.
+    pub(crate) fn open_text(&self, name: &str, text: &str) {
+        if self.eval("document.documentElement.dataset.state === undefined") == true {
+            self.open("");
+        }
+        let draft = json!({ "name": name, "text": text, "seed": "1" });
+        let encoding = format!("import('./fragment.js').then((it) => it.encodeFragment({draft}))");
+        self.open(&self.string(&encoding));
+    }
+
+    /// Downloads the scenario, and runs the command that the page gives for it with further flags.
+    pub(crate) fn run_download(&self, flags: &[&str]) -> Output {
+        self.click("#download");
+        let notice = self.text("#notice-text");
+        let (_, command) = notice.split_once("splitbrain ").expect("the notice has a command");
+        let arguments: Vec<&str> = command.split(' ').collect();
+        let file = self.browser.downloads.join(arguments[1]);
+        self.wait_for_file(&file);
+        let mut run = Command::new(PROGRAM);
+        let output = run.args(arguments).args(flags).current_dir(&self.browser.downloads).output();
+        // The browser would give the next download another name.
+        std::fs::remove_file(file).expect("the download can be removed");
+        output.expect("the program starts")
+    }
+
+    /// Replaces the back end's `request` by a function, which can call the original as `send`.
+    pub(crate) fn intercept(&self, function: &str) {
+        self.eval(&format!(
+            "import('./session.js').then(({{backend}}) => {{ \
+             const send = backend.request; backend.request = {function}; }})"
+        ));
+    }
+
     /// Evaluates an expression, in which `$` and `$$` select one element and all elements.
     pub(crate) fn eval(&self, expression: &str) -> Value {
         self.browser.script(&format!(
@@ -157,18 +193,20 @@ impl Page<'_> {
         self.string(&format!("$('[data-node={node}]').dataset.status"))
     }
 
-    /// Waits until a JavaScript condition holds. It is tested once per frame.
+    /// Waits until a JavaScript condition holds. It is tested after the next frame, and then less often,
+    /// because each frame of a progress bar costs processor time.
     pub(crate) fn wait_for(&self, condition: &str) {
         let started = Instant::now();
         let script =
             format!("new Promise(requestAnimationFrame).then(async () => Boolean({condition}))");
         while self.eval(&script) != true {
             assert!(started.elapsed() < WAIT_MAX, "{condition}: {:?}", self.browser.console());
+            std::thread::sleep((started.elapsed() / 8).min(Duration::from_millis(250)));
         }
     }
 
-    /// Waits for a download. Chromium gives the file its name when it is complete.
-    pub(crate) fn wait_for_file(&self, path: &Path) {
+    /// Waits for a download. Its file is missing or empty until it is complete.
+    fn wait_for_file(&self, path: &Path) {
         let started = Instant::now();
         while !path.metadata().is_ok_and(|file| file.len() > 0) {
             assert!(started.elapsed() < WAIT_MAX, "{} is not downloaded", path.display());
@@ -183,6 +221,12 @@ impl Page<'_> {
     /// Clicks the centre of an element once it is visible and not covered, without waiting for the
     /// page to update.
     pub(crate) fn start(&self, selector: &str) {
+        let (x, y) = self.centre_of(selector);
+        self.browser.click(x, y);
+    }
+
+    /// Scrolls to an element, and returns its centre once that is visible and not covered.
+    pub(crate) fn centre_of(&self, selector: &str) -> (f64, f64) {
         let element = format!("$({})", json!(selector));
         assert_eq!(
             self.eval(&format!("{element} !== null")),
@@ -195,7 +239,7 @@ impl Page<'_> {
         );
         self.wait_for(&format!("{element}.contains(document.elementFromPoint(...{centre}))"));
         let centre = self.eval(&centre);
-        self.browser.click(centre[0].as_f64().expect("x"), centre[1].as_f64().expect("y"));
+        (centre[0].as_f64().expect("x"), centre[1].as_f64().expect("y"))
     }
 
     /// Clicks an element and waits for the result.

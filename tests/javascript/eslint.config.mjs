@@ -7,6 +7,7 @@ export default [
   { rules: { eqeqeq: "error", "prefer-const": "error" } },
   // tsc knows the browser's globals, and reports undefined names.
   { files: ["page/**/*.js"], rules: { "no-undef": "off" } },
+  { files: ["page/static/focus.js"], languageOptions: { sourceType: "script" } },
   { files: ["wasm.mjs"], languageOptions: { globals: nodeGlobals } },
   { files: ["nedb.cjs"], languageOptions: { globals: { ...nodeGlobals, require: false } } },
 ];

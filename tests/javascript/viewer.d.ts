@@ -20,6 +20,8 @@ interface Events {
 /** The vertical position of each event; NaN if it is hidden. */
 interface Scale {
   y: Float64Array;
+  /** The lines of text. Those of a caption have its index. */
+  notes: { y: number; caption?: number }[];
 }
 
 interface Viewer {
@@ -32,9 +34,11 @@ interface Viewer {
   isEverywhere(event: number): boolean;
   lastAt(time: number): number;
   clip(text: string, length: number): string;
+  quoted(text: string): string;
   /** The selected event, and the endpoints without a column. */
   view: { e: number; hide: number[] };
-  diagram: { scale: Scale | null };
+  /** `captions` are in the order of their events. `now` is the height of the line at the current time. */
+  diagram: { scale: Scale | null; captions: { event: number; text: string; isFault: boolean }[]; caption: number; now: number | null };
   layOut(): void;
   redraw(): void;
   hit(x: number, y: number): number;
@@ -45,3 +49,4 @@ interface Viewer {
 }
 
 export function createViewer(data: object): Viewer;
+export function keepingFocus(parent: Element, redraw: () => void): void;

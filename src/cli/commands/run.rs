@@ -442,9 +442,7 @@ impl ScenarioRunner<'_> {
     fn account(&self, run: &Run) -> Account {
         let mut account = Account::of(&self.file.plan);
         account.add_situations(&self.file.plan, &Situations::of(&run.record.tally));
-        let exemptions = self.file.plan.exemptions_of_run(&run.rules, &run.judgements);
-        let unnamed = exemptions.iter().filter(|exemption| !exemption.is_named);
-        account.not_applicable = unnamed.map(NotApplicable::from).collect();
+        account.not_applicable = NotApplicable::of_run(&self.file.plan, run);
         account.add_results(&run.judgements);
         if run.judgements.iter().all(|result| !matches!(result.verdict, Verdict::Violated(_))) {
             account.add_unordered_reads(&self.file.plan);

@@ -50,8 +50,8 @@ const FAULTS_MAX: usize = 8;
 
 /// Returns the view that suits a violation, with the marker of the violation.
 fn view(run: &Run, plan: &Plan, violation: Violation<'_>, steps: &[Step]) -> Scene {
-    let recorder = events::record(run);
-    let evidence = Evidence::of(run, violation, &recorder);
+    let recording = events::record(run);
+    let evidence = Evidence::of(run, violation, &recording);
     let mut scene = losses::scene(&evidence)
         .or_else(|| log_entry::scene(&evidence, violation.finding))
         .or_else(|| flows::scene(&evidence))

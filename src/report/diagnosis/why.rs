@@ -11,6 +11,7 @@
 mod commands;
 mod diff;
 mod json;
+mod offers;
 
 pub(crate) use self::commands::Commands;
 use self::commands::{Command, expecting_no_violation};
@@ -218,8 +219,7 @@ impl Report<'_> {
         self.cause_sections(&self.shown_causes(), &entry)
     }
 
-    /// Says that no fix can be tested. Almost any number moves a rare failure out of its seed, so only
-    /// the omitted steps and the other choices that repair it are named.
+    /// Says that no fix can be tested.
     fn untestable_fixes(&self, Baseline { seeds, failing, .. }: &Baseline) -> String {
         let count = match failing.len() {
             0 => "none fails".to_owned(),
@@ -230,14 +230,26 @@ impl Report<'_> {
             "\nThis failure is too rare to test a fix: of the seeds 1 to {seeds}, {count}, and a test \
              needs {FAILURES_MIN}.\n"
         );
-        for (candidate, confirmation) in self.shown_candidates() {
-            let is_open_choice = candidate.change.series.is_none()
-                && matches!(confirmation.status, FixStatus::Unconfirmed | FixStatus::Mitigation);
-            if candidate.change.kind == CounterfactualKind::Restored || is_open_choice {
-                text += &self.fix_entry(candidate, confirmation);
-            }
+        for (candidate, confirmation) in self.listed_candidates() {
+            text += &self.fix_entry(candidate, confirmation);
         }
         text
+    }
+
+    /// Returns the candidates of the verbose text. Almost any number moves a rare failure out of its
+    /// seed, so only the omitted steps and the other choices that repair such a failure are listed.
+    fn listed_candidates(&self) -> Vec<(&Experiment, &FixValidation)> {
+        let mut shown = self.shown_candidates();
+        if self.explanation.too_rare().is_none() {
+            self.add_partial_fix(&mut shown);
+            return shown;
+        }
+        shown.retain(|(candidate, confirmation)| {
+            let is_open_choice = candidate.change.series.is_none()
+                && matches!(confirmation.status, FixStatus::Unconfirmed | FixStatus::Mitigation);
+            candidate.change.kind == CounterfactualKind::Restored || is_open_choice
+        });
+        shown
     }
 
     /// Shows the best fix, or else the changes that come closest.
@@ -311,8 +323,7 @@ impl Report<'_> {
     }
 
     fn all_fixes(&self) -> String {
-        let mut shown = self.shown_candidates();
-        self.add_partial_fix(&mut shown);
+        let shown = self.listed_candidates();
         let entries: String = shown.iter().map(|(one, it)| self.fix_entry(one, it)).collect();
         self.fixes_heading(&shown) + &entries + &self.best_diff()
     }

@@ -25,7 +25,7 @@ use crate::{
         event_format::OperationFormatter,
         prelude::*,
     },
-    scenario::run::RuleReport,
+    scenario::{accounting::NotApplicable, run::RuleReport},
 };
 use serde::Serialize;
 
@@ -100,6 +100,7 @@ impl RunContext {
             .partitions
             .iter()
             .map(|span| LabelledSpan::new(span, 0, sanitize(&span.subject.rule)));
+        let exempt = NotApplicable::of_run(plan, run);
         Self {
             doubts: spans.in_doubt.iter().map(doubt).collect(),
             locks: spans.locks.iter().map(lock).collect(),
@@ -108,7 +109,7 @@ impl RunContext {
             cuts: cuts.collect(),
             healed: spans.healed_at.map(Time::as_nanos),
             operations: operations(run),
-            checks: run.judgements.iter().map(|result| check(run, result)).collect(),
+            checks: run.judgements.iter().map(|result| check(run, result, &exempt)).collect(),
             rules: rules(run, plan),
         }
     }
@@ -183,7 +184,7 @@ struct CitationRow {
     ids: Vec<String>,
 }
 
-fn check(run: &Run, result: &CheckResult) -> CheckRow {
+fn check(run: &Run, result: &CheckResult, exempt: &[NotApplicable]) -> CheckRow {
     let CheckResult { property, verdict, .. } = result;
     let cited = match verdict {
         Verdict::Violated(witness) => witness.citations.as_slice(),
@@ -199,8 +200,8 @@ fn check(run: &Run, result: &CheckResult) -> CheckRow {
         let ids = [("txn", 't'), ("op", 'o')].into_iter().filter_map(id).collect();
         CitationRow { event: one.event.0, says: format!("{prefix}{}", sanitize(&one.says)), ids }
     });
-    let note = sanitize(&result.remark());
-    CheckRow { property, verdict: verdict.word(), note, citations: citations.collect() }
+    let (verdict, note) = NotApplicable::verdict_of(result, exempt);
+    CheckRow { property, verdict, note: sanitize(&note), citations: citations.collect() }
 }
 
 /// A fault rule and its effects in the run.

@@ -6,14 +6,23 @@
 // messages, shapes, texts. Where things stand is computed once per change of the view.
 
 const LEFT = 92;
-// The column of texts in an annotated view: its least width, the width of a letter, and its distance
+// The column of texts in an annotated view: its least width, and its distance
 // from the last lifeline, which leaves room for a handler with four sends.
-const TEXT_WIDTH_MIN = 260, LETTER_WIDTH = 7, TEXT_GAP = 66;
+const TEXT_WIDTH_MIN = 260, TEXT_GAP = 66;
+const NAME_FONT = "600 12px system-ui, 'DejaVu Sans', sans-serif";
 
 const diagram = {
   canvas: byId("canvas"), scroller: byId("scroller"), tall: byId("tall"),
   shown: new Int32Array(0), scale: null, column: [], order: [], arrows: null, cone: null, width: 0, margin: 0, textLeft: 0, drawn: [], labels: [], labelBoxes: [], pending: false,
+  // The playground's: the steps of its story, the index of the current one, and the height of its cursor.
+  captions: [], caption: -1, now: null,
 };
+
+function widthOf(text, font) {
+  const pen = diagram.canvas.getContext("2d");
+  if (pen.font !== font) pen.font = font;
+  return pen.measureText(text).width;
+}
 
 // Lays everything out anew, and keeps the instant in the middle where it is.
 function layOut() {
@@ -22,15 +31,20 @@ function layOut() {
   d.shown = shownEvents();
   const across = d.scroller.clientWidth, isNarrow = across < 500;
   // The margin holds the labels of the last column. A phone gives it up for more columns.
-  d.margin = isNarrow ? 40 : 90;
-  const spacingMin = isNarrow ? 52 : 58, lanesMax = across - LEFT - 40 - d.margin;
+  // Names that are wider than a column take turns in two lines.
+  d.nameWidth = Math.max(...ends.map(({ name }, end) => view.hide.includes(end) ? 0 : widthOf(name, NAME_FONT)));
+  d.margin = Math.max(isNarrow ? 40 : 90, d.nameWidth / 2 + 4);
+  const spacingMin = Math.max(isNarrow ? 52 : 58, d.nameWidth / 2 + 6), lanesMax = across - LEFT - 40 - d.margin;
   d.order = columnOrder(d.shown, 1 + lanesMax / spacingMin);
   // In an annotated view, the texts get a column of their own if the lifelines leave room for it.
   const gaps = Math.max(1, d.order.length - 1), spare = across - LEFT - 40 - TEXT_GAP - gaps * spacingMin;
   const beside = isAnnotated() && TEXT_WIDTH_MIN <= spare;
   if (beside) d.margin = TEXT_GAP + Math.min(spare, Math.max(TEXT_WIDTH_MIN, across / 2));
+  // Few columns share the width equally, so that the last has as much room for its labels as the others.
+  else d.margin = Math.max(d.margin, (across - LEFT - 40) / Math.max(1, d.order.length));
   d.textLeft = beside ? across - d.margin + TEXT_GAP : LEFT + 4;
-  d.scale = scaleOf(d.shown, view.s, view.z, room, { letters: Math.max(20, Math.floor((across - d.textLeft - 12) / LETTER_WIDTH)), beside });
+  const wrap = (text, font) => wrapped(quoted(text), Math.max(120, across - d.textLeft - 12), (line) => widthOf(line, font));
+  d.scale = scaleOf(d.shown, view.s, view.z, room, { wrap, beside, captions: d.captions });
   const spacing = Math.max(spacingMin, (across - LEFT - 40 - d.margin) / gaps);
   d.column = [];
   d.order.forEach((end, place) => { d.column[end] = LEFT + 40 + place * spacing; });
@@ -104,6 +118,7 @@ function paint() {
   if (!isDense && !isAnnotated()) paintLocals(pen, first, last, top, labels);
   paintArrows(pen, top, bottom, isDense ? null : labels);
   paintShapes(pen, first, last, top, isDense ? null : labels);
+  if (d.now !== null) line2(pen, 0, d.width, d.now - top, colours.accent, [], 2);
   labels.finish();
   d.labels = labels.placed.map(({ text }) => text);
   d.labelBoxes = labels.placed.map(({ box: [x0, y0, x1, y1] }) => [x0 - left, y0, x1 - left, y1]);
@@ -114,11 +129,10 @@ function paint() {
 }
 
 function paintNotes(top, bottom, left, labels) {
-  for (const { text, isCitation, event, y } of diagram.scale.notes) {
+  for (const { text, font, isFault, caption, event, y } of diagram.scale.notes) {
     if (y <= top || bottom <= y) continue;
-    const isFault = codeOf(event) === "Crash" || isOmittedStep(event);
-    const style = { font: isCitation ? "600 " + FONT : MONO, colour: isCitation || isFault ? colours.danger : colours.ink };
-    labels.place(text, left + diagram.textLeft, y - top, { ...style, alpha: alphaOf(event), must: true });
+    const style = { font, colour: isFault ? colours.danger : colours.ink, plate: caption === diagram.caption ? colours.cited : undefined };
+    labels.placeAny([[text, left + diagram.textLeft, y - top]], { ...style, alpha: alphaOf(event), must: true, isFixed: true });
   }
 }
 
@@ -143,9 +157,9 @@ function paintBands(pen, top, bottom, labels) {
   }
 }
 
-function line2(pen, x0, x1, y, colour, dash) {
+function line2(pen, x0, x1, y, colour, dash, width = 1.2) {
   pen.strokeStyle = colour;
-  pen.lineWidth = 1.2;
+  pen.lineWidth = width;
   pen.setLineDash(dash);
   pen.beginPath();
   pen.moveTo(x0, y); pen.lineTo(x1, y);
@@ -201,7 +215,7 @@ function paintSilences(pen, top, bottom, labels) {
     for (let x = LEFT, up = 0; x <= diagram.width - diagram.margin + 34; x += 9, up = 1 - up) pen.lineTo(x, y + (up ? -3 : 3));
     pen.stroke();
     const text = span(silence.span) + (silence.omitted ? `, ${counted(silence.omitted, "event")} hidden` : " without events");
-    labels.place(text, diagram.textLeft, y, { colour: colours.faint, must: true });
+    labels.place(text, diagram.scroller.scrollLeft + diagram.textLeft, y, { colour: colours.faint, must: true });
   }
 }
 
@@ -212,7 +226,7 @@ function paintLocals(pen, first, last, top, labels) {
   for (let k = first; k < last; k++) {
     const i = shown[k], code = codeOf(i).split("(")[0];
     if (isEverywhere(i)) {
-      labels.place(clip(textOf(i), 120), LEFT + 4, scale.y[i] - top - 9, { colour: colours.faint });
+      labels.place(textOf(i), LEFT + 4, scale.y[i] - top - 9, { colour: colours.faint });
       continue;
     }
     if (!told.has(code) && !isOmittedStep(i) || column[E.who[i]] === undefined || code === "Boot" && E.at[i] === 0) continue;
@@ -220,7 +234,10 @@ function paintLocals(pen, first, last, top, labels) {
     while (end + 1 < last && scale.y[shown[end + 1]] === scale.y[i] && E.who[shown[end + 1]] === E.who[i]) end++;
     const x = xOf(shown[end]) + 14, next = order[order.indexOf(E.who[i]) + 1];
     const room = (next === undefined || isOmittedStep(i) ? diagram.width - 8 : column[next] - 8) - x;
-    const text = [textOf(i), textOf(i).split("(")[0], nameOf(i)].find((one) => one.length * 6.4 <= room);
+    // A first word would misstate a fault, and a caption tells more.
+    const isWhole = code === "Crash" || isOmittedStep(i) || diagram.captions.some(({ event }) => event === i);
+    const short = isWhole ? [] : [textOf(i).split("(")[0], nameOf(i)].map((one) => one.replace(/[\s:;,]+$/, ""));
+    const text = [textOf(i), ...short, ...code === "Crash" ? [textOf(i).split(";")[0]] : []].find((one) => one.length * 6.4 <= room);
     const colour = code === "Crash" || isOmittedStep(i) ? colours.danger : colours.faint;
     if (text) labels.place(text, x, scale.y[i] - top, { font: MONO, colour, alpha: alphaOf(i) });
   }
@@ -296,19 +313,22 @@ function paintNames(pen, left, wide) {
   pen.fillRect(0, 0, wide, 28);
   pen.fillStyle = colours.line;
   pen.fillRect(0, 28, wide, 1);
-  pen.font = "600 12px system-ui, 'DejaVu Sans', sans-serif";
+  pen.font = NAME_FONT;
   pen.textAlign = "center";
   pen.textBaseline = "middle";
-  for (const end of diagram.order) {
-    const x = diagram.column[end] - left;
-    let name = ends[end].name;
-    while (pen.measureText(name).width > diagram.spacing - 4) name = clip(name, name.length - 1);
-    const room = Math.min(pen.measureText(name).width + 16, diagram.spacing - 2);
+  const isStaggered = diagram.order.length > 1 && diagram.order.some((end) => pen.measureText(ends[end].name).width > diagram.spacing - 4);
+  diagram.order.forEach((end, place) => {
+    const x = diagram.column[end] - left, { name } = ends[end], width = pen.measureText(name).width;
+    if (x < LEFT - 12 || wide < x) return;
+    const middle = Math.max(width / 2, Math.min(x, wide - width / 2 - 2)), y = isStaggered ? 7 + 14 * (place % 2) : 14.5;
+    const room = isStaggered ? width + 6 : Math.min(width + 16, diagram.spacing - 2), height = isStaggered ? 13 : 19;
+    // Near the edge, a name moves only as far as its neighbour lets it.
+    if (x - middle > (isStaggered ? 2 : 1) * diagram.spacing - (width + diagram.nameWidth) / 2 - 2 && middle < x) return;
     pen.fillStyle = colours.raised;
-    pen.fillRect(x - room / 2, 5, room, 19);
+    pen.fillRect(middle - room / 2, y - height / 2, room, height);
     pen.fillStyle = colours.ink;
-    pen.fillText(name, x, 15);
-  }
+    pen.fillText(name, middle, y + 0.5);
+  });
 }
 
 // The event at a point of the window, or the arrival of the message there; −1 for none.
@@ -337,7 +357,7 @@ function reveal(i, share = 0.5) {
     scroller.scrollTop = y - scroller.clientHeight * share;
   }
   const x = diagram.column[E.who[i]];
-  if (x !== undefined && (x < scroller.scrollLeft + LEFT || x > scroller.scrollLeft + scroller.clientWidth - 30)) {
+  if (x !== undefined && (x < scroller.scrollLeft + LEFT || x > scroller.scrollLeft + scroller.clientWidth - Math.max(30, diagram.nameWidth / 2 + 2))) {
     scroller.scrollLeft = x - scroller.clientWidth / 2;
   }
 }

@@ -28,6 +28,7 @@ use crate::{
     base::assets::{ARCHITECTURE, REPORT},
     checkers::CheckResult,
     report::prelude::*,
+    scenario::accounting::NotApplicable,
 };
 use sha2::{Digest, Sha256};
 use std::fmt::Write as _;
@@ -52,14 +53,18 @@ const STYLE: &[&str] = &["page.css", "parts.css", "opening.css", "waterfall.css"
 /// Concatenates the viewer's sources inside a function scope.
 fn viewer_script(has_log: bool) -> String {
     let log: &[&str] = if has_log { &["log.js"] } else { &[] };
-    let scripts = REPORT.concat(&[&["load.js"], SHARED_SCRIPTS, REPORT_SCRIPTS, log].concat());
+    let scripts =
+        REPORT.concat(&[&["load.js", "focus.js"], SHARED_SCRIPTS, REPORT_SCRIPTS, log].concat());
     format!("\n\"use strict\";\n(() => {{\n{scripts}}})();\n")
 }
 
 /// Returns the drawing scripts as an ES module, for a page that shows one run after another.
 pub(crate) fn viewer_module() -> String {
     let scripts = REPORT.concat(&[SHARED_SCRIPTS, &["exports.js"]].concat());
-    format!("export function createViewer(data) {{\n{scripts}}}\n")
+    let focus = REPORT.concat(&["focus.js"]);
+    format!(
+        "{focus}export {{ keepingFocus }};\nexport function createViewer(data) {{\n{scripts}}}\n"
+    )
 }
 
 /// Builds the complete HTML document.
@@ -93,7 +98,7 @@ pub(super) fn document(
         out += &opening::section(run, plan, story, waterfall.as_ref());
         out += &other_violations(run, story);
     } else {
-        out += &verdicts(run, options);
+        out += &verdicts(run, plan, options);
     }
     out.extend(match followed {
         Some(Followed { heading, story: steps }) => {
@@ -112,7 +117,7 @@ pub(super) fn document(
         );
     }
     out.extend(log);
-    out += &if story.is_some() { folded_checks(run, options) } else { highlights_html(run) };
+    out += &if story.is_some() { folded_checks(run, plan, options) } else { highlights_html(run) };
     out.extend(architecture);
     out += &REPORT.concat(&["body.html"]);
     _ = writeln!(
@@ -181,10 +186,11 @@ fn header(run: &Run) -> String {
 }
 
 /// Renders the verdict on each property, and whether the scenario expects them.
-fn verdicts(run: &Run, options: &PageOptions) -> String {
+fn verdicts(run: &Run, plan: &Plan, options: &PageOptions) -> String {
+    let exempt = NotApplicable::of_run(plan, run);
     let mut out = "<ul class=\"chips\" aria-label=\"Verdicts\">\n".to_owned();
     for result in &run.judgements {
-        _ = writeln!(out, "{}", verdict_chip(result));
+        _ = writeln!(out, "{}", verdict_chip(result, &exempt));
     }
     out += "</ul>\n";
     if !options.expected.is_empty() {
@@ -210,29 +216,28 @@ fn other_violations(run: &Run, story: &Story) -> String {
 }
 
 /// Renders all verdicts of a failure with their evidence. It starts open if it has a traceback.
-fn folded_checks(run: &Run, options: &PageOptions) -> String {
+fn folded_checks(run: &Run, plan: &Plan, options: &PageOptions) -> String {
     let evidence: String = run.judgements.iter().map(|result| evidence_html(run, result)).collect();
     format!(
         "<details id=\"verdicts\"{}><summary>Checks and evidence</summary>\n{}\
          <div class=\"told\">\n{evidence}</div></details>\n",
         if run.has_panicked() { " open" } else { "" },
-        verdicts(run, options),
+        verdicts(run, plan, options),
     )
 }
 
-fn verdict_chip(result: &CheckResult) -> String {
-    let verdict = result.verdict.word();
+fn verdict_chip(result: &CheckResult, exempt: &[NotApplicable]) -> String {
+    let (verdict, note) = NotApplicable::verdict_of(result, exempt);
     let mark = match result.verdict {
         Verdict::Holds => "✓",
         Verdict::Violated(_) => "✗",
         Verdict::Unknown(_) => "?",
         Verdict::NotExercised => "–",
     };
-    let note = &result.remark();
     format!(
         "<li class=\"chip {verdict}\" title=\"{}\"><span aria-hidden=\"true\">{mark}</span> {} \
          <span class=\"word\">{}</span></li>",
-        escape(note),
+        escape(&note),
         escape(shown_name(result)),
         verdict.replace('_', " "),
     )

@@ -5,6 +5,6 @@
 function paintWindow() {}
 
 return {
-  E, codeOf, textOf, wayOf, nameOf, isLoss, isEverywhere, lastAt, clip,
+  E, codeOf, textOf, wayOf, nameOf, isLoss, isEverywhere, lastAt, clip, quoted,
   view, diagram, layOut, redraw, hit, reveal, yAt, readColours, chartFigure,
 };

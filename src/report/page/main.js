@@ -24,7 +24,7 @@ listeners.push((changes, source) => {
     for (const step of document.querySelectorAll("#opening [data-event]")) step.setAttribute("aria-current", Number(step.dataset.event) === numberOf(view.e));
     say(`event ${numberOf(view.e)} of ${data.about.total}, ${instant(E.at[view.e])}, ${wayOf(view.e)} ${textOf(view.e)}`);
   }
-  if (!(source === "operations" && view.tab === "operations")) showPanel();
+  if (has("e", "tab", "n", "cone") && !(source === "operations" && view.tab === "operations")) keepingFocus(panel, showPanel);
   syncScrub();
   redraw();
 });
@@ -32,7 +32,8 @@ listeners.push((changes, source) => {
 function syncFilters() {
   const set = (id, value) => { if (byId(id).value !== value) byId(id).value = value; };
   set("search", view.q);
-  set("focus", view.f);
+  // The focus applies only when its field is left.
+  if (document.activeElement !== byId("focus")) set("focus", view.f);
   set("scale", view.s);
   byId("only").checked = Boolean(view.only);
   byId("repeats").checked = Boolean(view.r);
@@ -45,8 +46,8 @@ function syncScrub() {
   byId("scrub").max = Math.max(0, shown.length - 1);
   byId("scrub").value = Math.max(0, row);
   byId("position").textContent = view.e < 0 ? "no event selected" : `#${numberOf(view.e)} · ${instant(E.at[view.e])}`;
-  const found = view.q ? search(view.q).places.length : 0;
-  byId("found").textContent = view.q ? counted(found, "match", "matches") : "";
+  const found = view.q ? search(view.q).places : [], hidden = found.filter((i) => rowOf(i) < 0).length;
+  byId("found").textContent = view.q ? counted(found.length, "match", "matches") + (hidden ? `, ${hidden} hidden` : "") : "";
   const all = data.about.total, rest = all - E.n;
   byId("count").textContent = shown.length === all ? `all ${all} events` : `${shown.length} of ${all} events`;
   byId("everything").hidden = shown.length === E.n;
@@ -68,7 +69,12 @@ function next(places, by) {
   if (!places.length) return say("no matches");
   const here = view.e < 0 ? (by > 0 ? -1 : E.n) : view.e;
   const later = by > 0 ? places.find((i) => i > here) : [...places].reverse().find((i) => i < here);
-  change({ e: later ?? (by > 0 ? places[0] : places[places.length - 1]) });
+  goTo(later ?? (by > 0 ? places[0] : places[places.length - 1]));
+}
+
+// Selects an event, and shows all events if a filter hides it.
+function goTo(i) {
+  change(rowOf(i) < 0 ? { f: "", r: "1", only: "", hide: [], kinds: [], e: i } : { e: i });
 }
 
 const citedPlaces = [...E.cited.keys()].filter((i) => E.cited[i]);
@@ -93,7 +99,9 @@ const keys = {
 };
 
 document.addEventListener("keydown", (event) => {
-  if (event.ctrlKey || event.metaKey || event.altKey || byId("help").open) return;
+  // Many layouts type a symbol with Option or AltGr, which Windows reports as Ctrl+Alt.
+  const isTyped = event.altKey && !event.metaKey && /^[^\w\s]$/.test(event.key);
+  if ((event.ctrlKey || event.metaKey || event.altKey) && !isTyped || byId("help").open) return;
   if (!explorer.open && event.key !== "?") return;
   if (event.target.matches("input:not([type=checkbox]):not([type=range]), select, textarea")) {
     if (event.key === "Escape") event.target.blur();
@@ -115,10 +123,10 @@ document.addEventListener("click", (event) => {
   if (!target) return;
   const i = indexOf(Number(target.dataset.event));
   if (!isTold(i)) return;
-  if (explorer.contains(target)) return change({ e: i });
+  if (explorer.contains(target)) return goTo(i);
   openExplorer();
-  // A step, a row of a picture or a cited event is far above the diagram, and the focus may hide its event.
-  change(rowOf(i) < 0 ? { f: "", r: "1", only: "", hide: [], kinds: [], e: i } : { e: i });
+  // A step, a row of a picture or a cited event is far above the diagram.
+  goTo(i);
   document.querySelector(".diagram").scrollIntoView({ block: "center" });
 });
 
@@ -187,7 +195,7 @@ function openExplorer() {
   explorer.open = true;
   if (diagram.scale) return;
   Object.assign(view, readAddress());
-  if (view.e < 0 && !location.hash && citedPlaces.length) view.e = citedPlaces[0];
+  if (view.e < 0 && !hasViewInAddress() && citedPlaces.length) view.e = citedPlaces[0];
   bindDiagram();
   change({ ...view }, "first");
 }
@@ -196,8 +204,12 @@ bindTheme();
 fillFilters();
 byId("lead-charts").append(...data.lead_charts.map((name) => chartFigure(data.charts.find((chart) => chart.name === name))));
 explorer.addEventListener("toggle", () => { if (explorer.open) openExplorer(); });
-window.addEventListener("hashchange", () => { openExplorer(); change(readAddress(), "address"); });
-if (location.hash) {
+window.addEventListener("hashchange", () => {
+  if (!explorer.open && !hasViewInAddress()) return;
+  openExplorer();
+  change(readAddress(), "address");
+});
+if (hasViewInAddress()) {
   openExplorer();
   explorer.scrollIntoView();
 }

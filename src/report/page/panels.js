@@ -39,7 +39,9 @@ function showEvent() {
   fact(list, "Details", element("code", {}, textOf(i)));
   if (E.sent[i] >= 0) fact(list, "Latency", span(E.at[i] - E.at[E.sent[i]]));
   const rule = background.rules.find((one) => one.events.includes(numberOf(i)));
-  if (rule) fact(list, "Fault rule", element("button", { type: "button", class: "link", on: { click: () => change({ tab: "scenario" }) } }, `${rule.id} (line ${rule.lines ? rule.lines[0] : "?"})`));
+  // A rule that chaos has drawn has no line.
+  if (rule && !rule.lines) fact(list, "Fault rule", rule.id);
+  else if (rule) fact(list, "Fault rule", element("button", { type: "button", class: "link", on: { click: () => change({ tab: "scenario" }) } }, `${rule.id} (line ${rule.lines[0]})`));
   const causes = [E.cause[i], E.sent[i]].filter((c, place, all) => c >= 0 && all.indexOf(c) === place), effects = effectsOf(i);
   const parts = [list, element("h3", {}, "Caused by"), causes.length ? element("ul", { class: "plain" }, ...causes.map(eventLine)) : element("p", {}, "No cause is recorded in this report."),
     element("h3", {}, "Direct effects"), effects.length ? element("ul", { class: "plain" }, ...effects.map(eventLine)) : element("p", {}, "None.")];

@@ -6,7 +6,7 @@
 //
 // What one place does in one instant shares a row, side by side: a handler reads from left to right.
 
-const ROW = 20, SLOT = 13, SLOTS_MAX = 7, SILENCE = 46, TOP = 48, BOTTOM = 60, NOTE = 15;
+const ROW = 20, SLOT = 13, SLOTS_MAX = 7, SILENCE = 46, TOP = 48, BOTTOM = 60, NOTE = 15, NOTE_LETTERS_MAX = 600;
 
 function typicalPause(shown) {
   const pauses = [], step = Math.max(1, Math.floor(shown.length / 4000));
@@ -24,26 +24,28 @@ const SILENT = new Set(["Send", "Reply", "Durable", "Synced"]);
 /**
  * Returns the lines of text of an event: what a witness says about it, and in an annotated view what happened.
  * @param {number} i
- * @param {number} letters The length of a line.
- * @returns {{text: string, isCitation: boolean}[]}
+ * @param {(text: string, font: string) => string[]} wrap
+ * @returns {{text: string, font: string, isFault: boolean}[]}
  */
-function notesOf(i, letters) {
+function notesOf(i, wrap) {
   const citations = background.checks.flatMap((check) => check.citations).filter((one) => one.event === numberOf(i));
   const said = [...new Set(citations.map((one) => "✗ " + one.says))].slice(0, 3);
   const isSaid = said.length > 0 && ["Invoke", "End"].includes(codeOf(i));
   const isSilent = SILENT.has(codeOf(i)) || codeOf(i) === "Step" && !isOmittedStep(i);
   const hasText = isAnnotated() && !isSaid && (E.cited[i] || !isSilent);
-  const lines = (text, isCitation) => wrapped(text, letters).slice(0, 8).map((line) => ({ text: line, isCitation }));
-  return [...said.flatMap((text) => lines(text, true)), ...lines(hasText ? `${wayOf(i)} ${textOf(i)}` : "", false)];
+  const lines = (text, font, isFault) => wrap(clip(text, NOTE_LETTERS_MAX), font).map((line) => ({ text: line, font, isFault }));
+  return [...said.flatMap((text) => lines(text, BOLD, true)), ...lines(hasText ? `${wayOf(i)} ${textOf(i)}` : "", MONO, codeOf(i) === "Crash" || isOmittedStep(i))];
 }
 
 // Where everything stands: `y` and `slot` per event (NaN when hidden), `rows` for instants.
 // An event's text begins in its own row if it is `beside` the lifelines, and otherwise below that row.
-function scaleOf(shown, kind, zoom, room, { letters, beside }) {
+// A caption takes the place of that text, and follows the last shown event up to its own.
+function scaleOf(shown, kind, zoom, room, { wrap, beside, captions }) {
   const y = new Float64Array(E.n).fill(NaN), slot = new Uint8Array(E.n);
   const rows = { at: [], y: [] }, silences = [], notes = [], pause = typicalPause(shown);
   const height = (room - TOP - BOTTOM) * zoom;
   let at = -1, who = -1, used = 0, low = TOP, noted = 0;
+  const waiting = captions.map((one, caption) => ({ ...one, caption })).sort((a, b) => a.event - b.event);
   for (let k = 0; k < shown.length; k++) {
     const i = shown[k], isNew = k > 0, span = isNew ? E.at[i] - at : 0;
     const hasOwnRow = isAnnotated() && !["Send", "Reply"].includes(codeOf(i));
@@ -67,8 +69,13 @@ function scaleOf(shown, kind, zoom, room, { letters, beside }) {
     who = isEverywhere(i) ? -1 : E.who[i];
     y[i] = low;
     slot[i] = used;
-    if (!isAnnotated() && (!E.cited[i] || kind === "time")) continue;
-    for (const note of notesOf(i, letters)) {
+    const lines = [];
+    while (waiting.length > 0 && waiting[0].event < (shown[k + 1] ?? Infinity)) {
+      const { text, isFault, caption } = waiting.shift();
+      lines.push(...wrap(text, BOLD).map((line) => ({ text: line, font: BOLD, isFault, caption })));
+    }
+    if (lines.length === 0 && (isAnnotated() || E.cited[i] && kind !== "time")) lines.push(...notesOf(i, wrap));
+    for (const note of lines) {
       const isInRow = beside && notes.at(-1)?.row !== low;
       if (!isInRow) noted++;
       notes.push({ ...note, event: i, row: low, y: low + NOTE * noted + (beside ? 0 : 3) });

@@ -11,6 +11,7 @@ function readColours() {
 }
 
 const FONT = "11px ui-sans-serif, system-ui, 'Segoe UI', Roboto, 'DejaVu Sans', sans-serif";
+const BOLD = "600 " + FONT;
 const MONO = "10.5px ui-monospace, 'SF Mono', 'DejaVu Sans Mono', monospace";
 
 // The colour of a message: by its label.
@@ -103,20 +104,17 @@ class Labels {
     pen.globalAlpha = 1;
   }
 
-  tryAt(whole, x, y, { align = "left", colour = colours.ink, plate = colours.ground, must, alpha }) {
+  tryAt(text, x, y, { align = "left", colour = colours.ink, plate = colours.ground, must, isFixed, alpha }) {
     const { pen } = this, [minX, minY, maxX, maxY] = this.bounds;
     if (y - 7 < minY || maxY < y + 7 || !must && (x < minX || maxX < x)) return false;
-    // A text that may not move ends at the edge.
+    // A text that may not move must end before the edge.
     const room = (must || align === "center" ? maxX - minX : align === "right" ? x - minX : maxX - x) - 6;
-    let text = whole, width = pen.measureText(text).width;
-    while (width > room && text) {
-      text = clip(whole, Math.min(text.length - 1, Math.floor(text.length * room / width)));
-      width = pen.measureText(text).width;
-    }
-    if (text !== whole && text.length < 5) return false;
+    const width = pen.measureText(text).width;
+    if (width > room) return false;
     const wanted = align === "center" ? x - width / 2 : align === "right" ? x - width : x;
     const left = Math.max(minX + 3, Math.min(wanted, maxX - 3 - width)), box = [left - 3, y - 7, left + width + 3, y + 7];
-    if (this.taken.some((other) => box[0] < other[2] && other[0] < box[2] && box[1] < other[3] && other[1] < box[3])) return false;
+    // The layout has made room for a fixed text.
+    if (!isFixed && this.taken.some((other) => box[0] < other[2] && other[0] < box[2] && box[1] < other[3] && other[1] < box[3])) return false;
     this.taken.push(box);
     this.placed.push({ text, box });
     pen.globalAlpha = alpha;

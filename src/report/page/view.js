@@ -24,6 +24,10 @@ function change(changes, source = "") {
   writeAddress();
 }
 
+// The log of a cluster keeps its own keys in the address.
+const isLogKey = (key) => key.startsWith("log-");
+const hasViewInAddress = () => [...new URLSearchParams(location.hash.slice(1)).keys()].some((key) => !isLogKey(key));
+
 function writeAddress() {
   const parts = new URLSearchParams();
   if (view.e >= 0) parts.set("e", numberOf(view.e));
@@ -36,6 +40,7 @@ function writeAddress() {
   if (view.z !== 1) parts.set("z", view.z.toFixed(3));
   if (view.tab !== "event") parts.set("tab", view.tab);
   if (view.n >= 0) parts.set("n", ends[view.n].name);
+  for (const [key, value] of new URLSearchParams(location.hash.slice(1))) if (isLogKey(key)) parts.set(key, value);
   const address = "#" + parts.toString();
   if (address === location.hash) return;
   try { history.replaceState(null, "", address); } catch { location.hash = address; }
@@ -97,11 +102,12 @@ function eventsAbout(words) {
 // The events that are shown, in order.
 function shownEvents() {
   const about = view.f ? eventsAbout(focusWords()) : null;
-  const found = view.only && view.q ? search(view.q).marks : null;
+  const found = view.q ? search(view.q).marks : null;
   const hidden = new Set(view.hide), kinds = new Set(view.kinds);
   const shown = [], times = view.r ? null : new Map();
   for (let i = 0; i < E.n; i++) {
-    if (about && !about[i] || found && !found[i]) continue;
+    // A match is shown whatever the focus is, since a report opens with one.
+    if (!found?.[i] && (about && !about[i] || found && view.only)) continue;
     if (!isEverywhere(i) && hidden.has(E.who[i]) || kinds.has(codeOf(i).split("(")[0])) continue;
     if (times && !E.cited[i] && isRepeated(times, i)) continue;
     shown.push(i);

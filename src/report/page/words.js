@@ -32,11 +32,27 @@ function clip(text, letters) {
   return text.length <= letters ? text : letters < 2 ? "" : text.slice(0, letters - 1) + "…";
 }
 
-// Splits a text at spaces into lines of at most `letters` characters.
-const wrapped = (text, letters) => text.match(new RegExp(`\\S.{0,${letters - 1}}(?=\\s|$)|\\S{${letters}}`, "g")) || [];
+// Splits a text into lines that fit a width, at spaces if it can. `widthOf` measures a line.
+function wrapped(text, room, widthOf) {
+  const lines = [];
+  for (let word of text.split(/\s+/).filter(Boolean)) {
+    if (lines.length > 0 && widthOf(`${lines.at(-1)} ${word}`) <= room) {
+      lines.push(`${lines.pop()} ${word}`);
+      continue;
+    }
+    while (word.length > 1 && widthOf(word) > room) {
+      let length = Math.max(1, Math.floor(word.length * room / widthOf(word)));
+      while (length > 1 && widthOf(word.slice(0, length)) > room) length--;
+      lines.push(word.slice(0, length));
+      word = word.slice(length);
+    }
+    lines.push(word);
+  }
+  return lines;
+}
 
 // A sentence whose backticks have become quotation marks, for a canvas or an attribute.
-const quoted = (text) => text.replace(/(^|[ (])`/g, "$1“").replace(/`(?=$|[ (),.:;…])/g, "”");
+const quoted = (text) => text.replace(/(^|[ (])`/g, "$1“").replace(/`(?=$|[ (),.:;…'])/g, "”");
 
 const counted = (count, one, many = one + "s") => `${count} ${count === 1 ? one : many}`;
 

@@ -11,6 +11,7 @@
 //! cites, where their values have been (`trail`), and the faults and log events around them (`outages`).
 //! The report's merged log has the rest.
 
+mod listings;
 mod outages;
 mod trail;
 
@@ -46,7 +47,7 @@ struct Placed {
 struct Teller<'a> {
     run: &'a Run,
     wording: Wording<'a>,
-    witness: &'a Witness,
+    citations: &'a [Citation],
     requests: Vec<&'a HistoryEntry>,
     /// The time of the first request or citation.
     since: Time,
@@ -73,7 +74,7 @@ pub(super) fn story(
 ) -> Story {
     crate::base::playground_module::not_in_playground();
     let faults = Faults::of(run);
-    let teller = Teller::new(run, &faults, witness);
+    let teller = Teller::new(run, &faults, &witness.citations, requests_of(run, witness));
     let mut placed: Vec<Placed> =
         teller.requests.iter().map(|it| teller.request_step(it)).collect();
     let (fault_steps, file_crash) = teller.fault_steps(unneeded);
@@ -93,6 +94,18 @@ pub(super) fn story(
         file_crash,
         ..Story::of_steps(steps)
     }
+}
+
+/// Returns the sentence that a story would have for each fault and request, by its first event.
+pub(in crate::report) fn cluster_sentences(run: &Run) -> Table<EventId, String> {
+    let faults = Faults::of(run);
+    let teller = Teller::new(run, &faults, &[], Vec::new());
+    let of_faults = faults.lasting().map(|(_, it)| (it.entry.event, teller.fault_step(it).text));
+    let of_requests = run.history.iter().map(|call| {
+        let server = run.catalog.node(teller.receiver_of(call));
+        (call.invoked, format!("{} asked {server} to {}", call.client, teller.request_text(call)))
+    });
+    of_faults.chain(of_requests).collect()
 }
 
 /// Returns the key and the value of a write. An item has no key.
@@ -129,15 +142,19 @@ fn requests_of<'a>(run: &'a Run, witness: &Witness) -> Vec<&'a HistoryEntry> {
 }
 
 impl<'a> Teller<'a> {
-    fn new(run: &'a Run, faults: &'a Faults<'a>, witness: &'a Witness) -> Self {
-        let requests = requests_of(run, witness);
-        let cited_times = witness.citations.iter().map(|citation| citation.at);
+    fn new(
+        run: &'a Run,
+        faults: &'a Faults<'a>,
+        citations: &'a [Citation],
+        requests: Vec<&'a HistoryEntry>,
+    ) -> Self {
+        let cited_times = citations.iter().map(|citation| citation.at);
         let since = cited_times.chain(requests.iter().map(|call| call.invoked_at)).min();
-        let last_cited = witness.citations.iter().map(|citation| citation.event).max();
+        let last_cited = citations.iter().map(|citation| citation.event).max();
         Self {
             run,
             wording: Wording::of(run, faults),
-            witness,
+            citations,
             requests,
             since: since.unwrap_or(Time::ZERO),
             horizon: last_cited.unwrap_or(EventId(u32::MAX)),
@@ -155,31 +172,34 @@ impl<'a> Teller<'a> {
     }
 
     fn is_cited(&self, event: EventId) -> bool {
-        self.witness.citations.iter().any(|citation| citation.event == event)
+        self.citations.iter().any(|citation| citation.event == event)
     }
 
     fn request_step(&self, call: &HistoryEntry) -> Placed {
         let is_cited = self.is_cited(call.invoked)
             || end_of(self.run, call).is_some_and(|end| self.is_cited(end.event));
         let kind = if is_cited { StepKind::Evidence } else { StepKind::Action };
-        let request = match call.operation {
-            Operation::Append { value, .. } => {
-                format!("add the item {value} ({})", self.wording.request_name(call.op))
-            }
-            _ => self.wording.request_text(call),
-        };
-        Placed::of(self.wording.call_step_to(self.receiver_of(call), request, call).of_kind(kind))
+        let step = self.wording.call_step_to(self.receiver_of(call), self.request_text(call), call);
+        Placed::of(step.of_kind(kind))
+    }
+
+    fn request_text(&self, call: &HistoryEntry) -> String {
+        match call.operation {
+            Operation::Append { value, .. } => format!("add the item {value} ({})", call.op),
+            _ => format!("{} ({})", self.wording.operation_text(call), call.op),
+        }
     }
 
     /// Returns the server that has got a request. A driver may send a write to another than the named one.
     fn receiver_of(&self, call: &HistoryEntry) -> NodeId {
         let Some((_, own)) = written(call) else { return call.node };
         let driver = Endpoint(self.run.catalog.nodes.len() as u16 + call.client.0);
-        let period = call.invoked_at..=call.ending.map_or(Time::MAX, |(at, _)| at);
-        for note in self.run.details.host_notes.iter().rev() {
+        let notes = &self.run.details.host_notes;
+        let until = call.ending.map_or(Time::MAX, |(at, _)| at);
+        let earlier = notes[..notes.partition_point(|note| note.at <= until)].iter().rev();
+        for note in earlier.take_while(|note| call.invoked_at <= note.at) {
             if let HostActivity::Sent { value, to, .. } = note.activity
                 && (note.host, value) == (driver, own)
-                && period.contains(&note.at)
             {
                 return to;
             }
@@ -213,7 +233,8 @@ impl<'a> Teller<'a> {
             TraceKind::Boot => self.boot_step(entry),
             _ => {
                 placed.extend(self.last_output(entry));
-                self.wording.cited_step(citation)
+                let says = citation.says.clone() + &self.items_clause(citation);
+                self.wording.cited_step(&Citation { says, ..citation.clone() })
             }
         };
         placed.push(Placed::of(step.of_kind(StepKind::Evidence)));

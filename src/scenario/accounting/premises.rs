@@ -26,7 +26,7 @@ use crate::{
     scenario::{
         plan::{ConfiguredCheck, Plan},
         prelude::*,
-        run::RuleReport,
+        run::{RuleReport, Run},
     },
 };
 use serde::Serialize;
@@ -73,6 +73,20 @@ pub(crate) struct NotApplicable {
 }
 
 impl NotApplicable {
+    /// Returns the properties that a run could not exercise, and that its scenario does not name.
+    pub(crate) fn of_run(plan: &Plan, run: &Run) -> Vec<Self> {
+        let exemptions = plan.exemptions_of_run(&run.rules, &run.judgements);
+        exemptions.iter().filter(|exemption| !exemption.is_named).map(Self::from).collect()
+    }
+
+    /// Returns the name of a verdict and its explanation, given the result of [`Self::of_run`].
+    pub(crate) fn verdict_of(result: &CheckResult, all: &[Self]) -> (&'static str, String) {
+        match all.iter().find(|it| it.property == result.property) {
+            Some(exempt) => ("not_applicable", exempt.reason.clone()),
+            None => (result.verdict.word(), result.remark()),
+        }
+    }
+
     /// Returns one line for each reason, which names its properties.
     pub(crate) fn lines(all: &[Self]) -> Vec<String> {
         let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();

@@ -20,6 +20,7 @@ use crate::{
         time::Time,
     },
     checkers::{CheckResult, Citation, Verdict},
+    engine::sim::runner::StopReason,
     report::{
         architecture::outline,
         highlights::{Highlight, highlights},
@@ -28,6 +29,7 @@ use crate::{
         story::Story,
     },
     scenario::{
+        accounting::{NotApplicable, never_fired},
         plan::{ExpectationResult, Plan},
         run::Run,
     },
@@ -129,7 +131,10 @@ pub(super) fn diagnostic(text: &str, diagnostic: &Diagnostic) -> Value {
 
 fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run, story: Option<&Story>) -> Value {
     let (met, reason) = match plan.expectation_of(run) {
-        ExpectationResult::Yes => ("yes", String::new()),
+        ExpectationResult::Yes => match unfired_fault(plan, run) {
+            Some(reason) => ("undecided", reason),
+            None => ("yes", String::new()),
+        },
         ExpectationResult::No(reason) => ("no", reason),
         ExpectationResult::Undecided(reason) => ("undecided", reason),
     };
@@ -146,6 +151,7 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run, story: Option<&Story>)
             "omitted": plan.setup.is_ablated(index),
         })
     });
+    let exempt = NotApplicable::of_run(plan, run);
     json!({
         "hash": format!("{:032x}", run.hash),
         "seed": run.seed.to_string(),
@@ -153,7 +159,7 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run, story: Option<&Story>)
         "protocol": run.protocol,
         "story": comment.map(str::trim).collect::<Vec<_>>().join("\n"),
         "expectation": { "met": met, "expected": plan.expect.describe(), "reason": reason },
-        "verdicts": run.judgements.iter().map(|result| verdict(plan, result)).collect::<Value>(),
+        "verdicts": run.judgements.iter().map(|result| verdict(plan, result, &exempt)).collect::<Value>(),
         "highlights": highlights(run).into_iter().map(highlight).collect::<Value>(),
         "failure": story.map(|story| failure(run, story)),
         "architecture": outline(run),
@@ -166,7 +172,16 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run, story: Option<&Story>)
     })
 }
 
-fn verdict(plan: &Plan, result: &CheckResult) -> Value {
+/// Describes a scripted fault that never fired, for which the command `run` rejects a scenario.
+fn unfired_fault(plan: &Plan, run: &Run) -> Option<String> {
+    if run.end.outcome != StopReason::Finished || plan.is_minimal_run() {
+        return None;
+    }
+    never_fired(plan, &run.rules).into_iter().next()
+}
+
+fn verdict(plan: &Plan, result: &CheckResult, exempt: &[NotApplicable]) -> Value {
+    let (word, note) = NotApplicable::verdict_of(result, exempt);
     let mut properties = plan.checks.iter().flat_map(|check| check.properties);
     let definition = properties.find(|property| property.name == result.property);
     let (witness, citations) = match &result.verdict {
@@ -180,8 +195,8 @@ fn verdict(plan: &Plan, result: &CheckResult) -> Value {
     json!({
         "property": result.property,
         "demands": definition.map_or("", |property| property.demands),
-        "verdict": result.verdict.word(),
-        "note": result.remark(),
+        "verdict": word,
+        "note": note,
         "witness": witness,
         "citations": citations.iter().map(citation).collect::<Value>(),
     })

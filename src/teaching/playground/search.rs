@@ -160,5 +160,11 @@ pub(super) fn why(backend: &Backend<'_>, request: &FailureRequest) -> Result<Val
     let address = request.address();
     let surface = Surface::Playground { command, timed_out };
     let report = Report { failing, address, path, explanation, commands, budget, surface };
-    Ok(json!({ "text": report.text(), "report": report.json(), "timed_out": timed_out }))
+    Ok(json!({
+        "text": report.text(),
+        "offers": report.offers(),
+        "is_too_rare": report.explanation.too_rare().is_some(),
+        "untried": report.explanation.untried,
+        "timed_out": timed_out,
+    }))
 }

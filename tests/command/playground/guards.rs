@@ -109,7 +109,7 @@ fn only_embedded_files_are_served() {
     let (status, head, body) = file("");
     assert!(status == 200 && body.contains("<html"));
     assert!(head.contains("text/html") && head.contains("default-src 'none'"), "{head}");
-    assert!(file("report/viewer.js").2.starts_with("export function createViewer"));
+    assert!(file("report/viewer.js").2.contains("\nexport function createViewer"));
     for name in ["Cargo.toml", "../Cargo.toml", "../mod.rs", "report/../../../Cargo.toml"] {
         assert_eq!(file(name).0, 404, "{name}");
     }

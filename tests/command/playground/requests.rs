@@ -281,7 +281,7 @@ fn the_violation_from_an_omitted_step_is_found_shrunk_and_explained() {
     let why = with_progress(json!({ "type": "why", "text": text, "budget": 100 }));
     assert!(string(&why["text"]).contains("with the step ForcePromise"), "{}", why["text"]);
     let brief = server.call(json!({ "type": "why", "text": text, "budget": 2 }));
-    assert!(brief["report"]["untried"].as_u64().unwrap() > 0 && brief["timed_out"] == false);
+    assert!(brief["untried"].as_u64().unwrap() > 0 && brief["timed_out"] == false);
     assert!(string(&brief["text"]).contains("`splitbrain why scenario.ron@1 --budget 20`"));
 }
 
@@ -315,13 +315,10 @@ fn chaos_faults_can_be_toggled_listed_edited_shrunk_and_explained() {
     let shrunk = server.run(&string(&call("shrink", &text)["text"]));
     find_by_field(&shrunk["verdicts"], "verdict", "violated");
     let why = call("why", &text);
-    let fixes = |cause: &&Value| {
-        cause["outcome"] == "holds" && cause["sets"].to_string().contains("chaos.")
-    };
-    let cause =
-        array(&why["report"]["causes"]).iter().find(fixes).expect("a cause is a chaos fault");
-    let apply = |text: String, pair: &Value| set(&text, &pair[0], &string(&pair[1]));
-    let fixed = array(&cause["sets"]).iter().fold(text, apply);
+    let is_passing_cause = |it: &&Value| it["group"] == "cause" && it["text"].is_string();
+    let cause = array(&why["offers"]).iter().find(is_passing_cause).expect("a fault is a cause");
+    let fixed = string(&cause["text"]);
+    assert!(fixed.contains(": false"), "the cause is a kind of chaos fault: {fixed}");
     assert_eq!(call("run", &fixed)["run"]["expectation"]["met"], "yes");
 }
 

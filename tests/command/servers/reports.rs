@@ -76,7 +76,14 @@ fn the_log_merges_output_requests_and_faults_in_the_order_of_time() {
     let cluster = Cluster::new("log", (1, "no_sync"), ONE_ITEM, POWER_FAILURE);
     cluster.run(1, &["--export", "log", "--report", "--out", "out"]);
     let read = |name| cluster.0.read(&format!("out/s/1/{name}"));
-    let lines = ["listening with 0 entries", "store1 add v0000007", "fault", "listening with"];
+    let lines = [
+        "listening with 0 entries",
+        "client1 asked store1 to add the item 7 (o1)",
+        "store1 add v0000007",
+        "store1 lost power",
+        "listening with",
+        "0 items in the final check, without the item 7",
+    ];
     assert_in_order(&read("log.txt"), &lines);
     assert_in_order(&read("report.html"), &[&["id=\"log-lines\""], &lines[..]].concat());
 }

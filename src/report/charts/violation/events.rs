@@ -9,16 +9,23 @@
 
 use super::super::caption::Violation;
 use crate::{
-    checkers::rules::{EventTypes, Events as _, Recorder, Value},
-    engine::events::facts::Fact,
+    checkers::rules::{EventIndex, EventTypes, Events as _, Recorder, Value},
+    engine::events::{facts::Fact, signal::Signal},
     report::prelude::*,
-    vocabulary::sentences::describe_event,
+    vocabulary::sentences::{describe_event, describe_signal},
 };
 use std::sync::Arc;
 
+/// The named events of a run.
+pub(super) struct Recording {
+    recorder: Recorder,
+    /// By the index of an event, the built-in fact from which it derives.
+    facts: Table<EventIndex, Signal>,
+}
+
 /// Records the named events of a run. Replayed facts are normally not events, but the values that a
 /// node recovers are, and so is a commit that first appears in a replay.
-pub(super) fn record(run: &Run) -> Recorder {
+pub(super) fn record(run: &Run) -> Recording {
     let mut signals = run.signals.clone();
     let mut commits = Set::new();
     for signal in &mut signals {
@@ -35,7 +42,17 @@ pub(super) fn record(run: &Run) -> Recorder {
             signal.what = SignalKind::Stated(node, fact);
         }
     }
-    Recorder::of(Arc::new(EventTypes::of(&run.catalog)), &signals)
+
+    let mut recorder = Recorder::of(Arc::new(EventTypes::of(&run.catalog)), &[]);
+    let mut facts = Table::new();
+    for signal in signals {
+        if let Some((index, _)) = recorder.feed(&signal)
+            && matches!(signal.what, SignalKind::Stated(_, it) if !matches!(it, Fact::Own { .. }))
+        {
+            facts.insert(index, signal);
+        }
+    }
+    Recording { recorder, facts }
 }
 
 /// A decoded named event.
@@ -46,6 +63,7 @@ pub(super) struct Event<'a> {
     /// `None` for a client's request or response.
     pub(super) node: Option<NodeId>,
     pub(super) fields: Vec<(&'static str, Value<'a>)>,
+    fact: Option<Signal>,
 }
 
 impl<'a> Event<'a> {
@@ -84,13 +102,15 @@ pub(super) struct Evidence<'a> {
 }
 
 impl<'a> Evidence<'a> {
-    pub(super) fn of(run: &'a Run, violation: Violation<'_>, recorder: &'a Recorder) -> Self {
+    pub(super) fn of(run: &'a Run, violation: Violation<'_>, recording: &'a Recording) -> Self {
+        let Recording { recorder, facts } = recording;
         let decode = |index| Event {
             id: recorder.event_id(index),
             at: recorder.time(index),
             name: recorder.name(index),
             node: recorder.node(index),
             fields: recorder.fields(index),
+            fact: facts.get(&index).copied(),
         };
         let events: Vec<Event<'_>> = recorder.indices().map(decode).collect();
         let citations = violation.witness.citations.iter().zip(&violation.finding.cited);
@@ -116,8 +136,11 @@ impl<'a> Evidence<'a> {
         self.cited.iter().map(|index| &self.events[*index])
     }
 
-    /// Describes an event. Users' events keep their names.
+    /// Describes an event, a built-in fact as its story does. Users' events keep their names.
     pub(super) fn label(&self, event: &Event<'_>) -> String {
+        if let Some(fact) = event.fact.as_ref().filter(|_| self.declares(event.name)) {
+            return describe_signal(&self.run.catalog, fact);
+        }
         match event.name {
             name if !self.declares(name) => event.label(name),
             "query.answered" => format!("answers as of event {}", event.text("position")),

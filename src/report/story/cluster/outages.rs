@@ -110,7 +110,7 @@ impl<'a> Teller<'a> {
         losses
     }
 
-    fn fault_step(&self, fault: &Fault<'_>) -> Step {
+    pub(super) fn fault_step(&self, fault: &Fault<'_>) -> Step {
         let mut step = self.wording.fault_step(fault);
         let node = self.run.catalog.endpoint(fault.entry.who);
         let action = self.run.injection(fault.entry).map(|injection| &injection.what);

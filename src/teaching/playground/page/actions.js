@@ -15,7 +15,14 @@ const DURATIONS = ["10ms", "100ms", "500ms", "1s", "2s", "5s", "forever"];
 const HINT = "Click a node to crash or pause it, a link to partition it, or a message to drop it.";
 const SYSTEM_HINT = "Click a node to crash, pause or partition it, a message to drop it, or a key to follow it.";
 
-const duration = html("select", { id: "duration" }, ...DURATIONS.map((value) => html("option", { selected: value === "2s" }, value)));
+let duration = "2s";
+
+/** @param {Event} event */
+function chooseDuration({ target }) {
+  if (target instanceof HTMLSelectElement) duration = target.value;
+}
+
+const durationChoice = () => html("select", { id: "duration", change: chooseDuration }, ...DURATIONS.map((value) => html("option", { selected: value === duration }, value)));
 
 /** Returns the next whole microsecond, because a fault precedes the events of its own instant. */
 const faultTime = () => (Math.floor(player.cursor.time / 1000) + 1) * 1000;
@@ -25,7 +32,7 @@ const isTooLate = (trace) => faultTime() >= trace.run.faults_until;
 
 /** @param {Action} action */
 function inject(action) {
-  const at = faultTime(), timed = { ...action, at, duration: duration.value };
+  const at = faultTime(), timed = { ...action, at, duration };
   perform("Simulating", async (task) => {
     const [note] = await session.edit([timed], task, at);
     if (note) notify(note);
@@ -44,7 +51,7 @@ const faultButton = (id, label, action) => button({ id, class: "fault", click: (
  * @param {Child[]} controls
  */
 function timedFaults(trace, ...controls) {
-  if (!isTooLate(trace)) return [...controls, html("label", {}, "for ", duration)];
+  if (!isTooLate(trace)) return [...controls, html("label", {}, "for ", durationChoice())];
   const time = seconds(trace.run.faults_until);
   if (trace.run.faults_until >= trace.end) return ["The run has ended. Go back to inject a fault."];
   return [html("span", {}, `Go back to before ${time} to inject a fault: the rest is the `, term("quiet_tail", "quiet tail"), ".")];
@@ -61,7 +68,7 @@ function nodeActions(trace, index) {
     { id: "peer", "aria-label": "The other end of the link" },
     ...peers.map(({ name, role }) => html("option", { value: name }, role === "client" ? "clients" : name)),
   );
-  const cut = button({ id: "cut", class: "fault", click: () => inject({ type: "cut", from: node, to: peer.value }) }, "Partition from");
+  const cut = button({ id: "cut", class: "fault", click: () => inject({ type: "cut", from: node, to: byId("peer", HTMLSelectElement).value }) }, "Partition from");
   return [
     html("strong", {}, node),
     ...timedFaults(

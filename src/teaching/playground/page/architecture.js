@@ -15,19 +15,19 @@ import { player } from "./player.js";
 /** @import { Trace } from "./trace.js" */
 /** @import { Architecture, Component, Pair } from "./types.js" */
 
-const NARROW_WIDTH = 560;
+const NARROW_WIDTH = 560, NARROW_LETTERS_MAX = 9;
 /** The bounds of the diagram's scale. The upper one, and the room for the contents, grow with the page's text. */
-const SCALE = { min: 0.8, max: 1.5 }, CONTENTS_HEIGHT = 150, CONTENTS_WIDTH = 280;
+const SCALE = { min: 0.91, max: 1.5 }, CONTENTS_HEIGHT = 150, CONTENTS_WIDTH = 280;
 /** The least scale of the gaps between the report's columns. */
 const GAP_SCALE = 0.5;
 /** Follows `CURVE_SEGMENTS` in src/report/architecture/layout.rs. */
 const CURVE_POINTS = 13;
 /** A frame has a name and a kind above its nodes, and a summary below them. */
 const HEAD = 33, FOOT = 18, PADDING = 4, NODE_GAP = 3;
-const TITLE_LETTER_WIDTH = 8, LETTER_WIDTH = 6.7, SMALL_LETTER_WIDTH = 5.4;
+const TITLE_LETTER_WIDTH = 8, LETTER_WIDTH = 6.7, SMALL_LETTER_WIDTH = 5.7;
 /** The room for a role beside a node's name. */
-const ROLE_WIDTH = 56;
-const FRAME_WIDTH = { min: 84, max: 170 };
+const ROLE_WIDTH = 64;
+const FRAME_WIDTH = { min: 84, max: 200 };
 
 /** @type {{component: Component, element: SVGTextElement, letters: number}[]} */
 let summaries = [];
@@ -196,7 +196,9 @@ function layOut(trace, area) {
   const needed = components.map((component, index) => widthOf(trace, component, members[index]));
   const widthScale = area.width / stretch(startsOn(0), box[0], needed, { total: size[0], scale: [GAP_SCALE, GAP_SCALE] }).length;
   const isNarrow = area.width < NARROW_WIDTH && widthScale < 1, [across, down] = isNarrow ? [1, 0] : [0, 1];
-  const nodeHeight = (/** @type {Component} */ component) => (isNarrow && isReplicated(component) ? 32 : 19);
+  // On a phone, a long name and a role take a further line each.
+  const hasLongName = (/** @type {Component} */ { nodes }) => nodes.some((node) => trace.name(node).length > NARROW_LETTERS_MAX);
+  const nodeHeight = (/** @type {Component} */ component) => 19 + (isNarrow ? 13 * (Number(isReplicated(component)) + Number(hasLongName(component))) : 0);
   const heights = components.map((component, index) => HEAD + members[index].length * (nodeHeight(component) + NODE_GAP) + FOOT - 2);
   const ys = stretch(startsOn(down), box[down], heights, { total: size[down], scale: [0.6, 0.6] });
   const heightScale = Math.max(SCALE.min, (area.height - CONTENTS_HEIGHT * pageScale()) / ys.length);

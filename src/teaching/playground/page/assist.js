@@ -6,7 +6,8 @@
 // A text area does not expose the position of a character, so it is measured in the copy behind it.
 
 import { announce } from "./activity.js";
-import { assign, byId, fill, html, prose } from "./dom.js";
+import { assign, byId, fill, html } from "./dom.js";
+import { inline } from "./exercise_markdown.js";
 import { backend } from "./session.js";
 
 /**
@@ -98,7 +99,7 @@ function offsetAt(x, y) {
  * @param {Doc | undefined} doc
  */
 function show(offset, doc) {
-  fill(documentation, doc && html("pre", {}, doc.title), ...(doc?.paragraphs ?? []).map((text) => html("p", {}, ...prose(text))));
+  fill(documentation, doc && html("pre", {}, doc.title), ...(doc?.paragraphs ?? []).map((text) => html("p", {}, ...inline(text))));
   [popup.hidden, list.hidden, documentation.hidden] = [false, matches.length === 0, !doc];
   anchor = offset;
   place();

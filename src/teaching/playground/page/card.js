@@ -19,10 +19,9 @@ import { html } from "./dom.js";
  */
 
 const SERIES = 5;
-const SHORT_NAME_MAX = 11;
 const BADGES_MAX = 4;
 /** These follow card.css. */
-const PADDING = 16, TEXT_LETTER = 7.25, CAPTION_LETTER = 6.05, CELL_EXTRA = 11;
+const PADDING = 16, TEXT_LETTER = 7.25, CAPTION_LETTER = 6.65, CELL_EXTRA = 11;
 /** A narrower card has only its name and role. */
 const DETAILED_WIDTH_MIN = 120;
 
@@ -80,7 +79,7 @@ function drawStrip({ label, omitted, cells, wraps }, width, subjects) {
     "div",
     { class: "strip" },
     html("div", { class: "label" }, html("span", { title: label }, label), hidden > 0 && html("span", {}, `+${hidden}`)),
-    html("div", { class: `cells ${wraps ? "wraps" : ""}` }, ...drawn, cells.length === 0 && html("i", {}, "none")),
+    html("div", { class: "cells" }, ...drawn, cells.length === 0 && html("i", {}, "none")),
   );
 }
 
@@ -128,14 +127,14 @@ export function roleOf({ status }, card) {
 export function drawCard(heading, card, width, subjects = []) {
   const { name, status } = heading, role = roleOf(heading, card);
   const hasKind = !name.startsWith(heading.role) && (!card?.role || status === "down") && heading.role !== role?.text;
-  const label = html("b", { class: name.length > SHORT_NAME_MAX && "long-name", title: name }, name);
+  const label = html("b", { title: name }, name);
   const head = html("div", { class: "head" }, label, hasKind && html("span", { class: "kind" }, heading.role), role && drawBadge(role, "role"));
   if (!card || width < DETAILED_WIDTH_MIN) return html("div", { class: `face ${card ? "small" : ""}` }, head);
   /** @type {Badge[]} */
   const badges = status === "paused" && card.role ? [{ text: "paused", tone: "warning" }, ...card.badges] : card.badges;
   return html(
     "div",
-    { class: `face ${heading.role ? "" : "wrapping"}` },
+    { class: "face" },
     head,
     badges.length > 0 && html("div", { class: "badges" }, ...badges.slice(0, BADGES_MAX).map((badge) => drawBadge(badge))),
     // A crash cancels the timers of a node.

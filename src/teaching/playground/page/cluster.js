@@ -24,7 +24,7 @@ const LABELS_MAX = 14, MESSAGES_MAX = 150;
 const DOT_LANE = { first: 0.16, last: 0.84, offset: 6 };
 /** The distances from its link at which a label may travel, from the best. */
 const LANE_OFFSETS = [12, 0, 24, -12];
-const LETTER_WIDTH = 7, LABEL_HEIGHT = 20;
+const LETTER_WIDTH = 7, LABEL_HEIGHT = 20, DOT_SIZE = 12;
 
 const view = byId("cluster-view"), root = byId("cluster", SVGSVGElement);
 const messageLayer = svg("g");
@@ -125,7 +125,7 @@ function buildBox(trace, index, box) {
     svg("rect", { width, height, rx: 8 }),
     content,
   );
-  if (!isClient) assign(element, { "data-node": name, ...selectable({ kind: "node", node: index }) });
+  if (!isClient) assign(element, { "data-node": name, "data-name": name, ...selectable({ kind: "node", node: index }) });
   return { box, element, content };
 }
 
@@ -148,6 +148,9 @@ function buildLink(trace, key, boxes, size) {
   return { from, to, path, element, sign: svg("g", { class: "cut-sign" }) };
 }
 
+/** Identifies the focused node or message among those of any build. */
+const focusedName = () => (root.contains(document.activeElement) ? document.activeElement?.getAttribute("data-name") : null);
+
 /** @param {{reusesHeights?: boolean}} options Measuring a card lays out the page, which takes most of a build's time. */
 function build({ reusesHeights = false } = {}) {
   const { trace } = player;
@@ -156,7 +159,7 @@ function build({ reusesHeights = false } = {}) {
   for (const { from, to } of trace.messages) needed.links.add(linkKey(trace, from, to));
   stage = place(trace, area, (index, width) => (reusesHeights && needed.heights.get(`${index} ${width}`)) || measure(trace, index, width));
   const { boxes, size, backdrop, scale = 1 } = stage;
-  const focused = nodes.findIndex(({ element }) => element === document.activeElement);
+  const focused = focusedName();
   nodes = boxes.map((box, index) => buildBox(trace, index, box));
   links = new Map([...needed.links].map((key) => [key, buildLink(trace, key, boxes, size)]));
   messages.clear();
@@ -164,8 +167,9 @@ function build({ reusesHeights = false } = {}) {
   const parts = [...links.values(), ...nodes].map(({ element }) => element), signs = [...links.values()].map(({ sign }) => sign);
   const frame = { viewBox: `0 0 ${size.width} ${size.height}`, width: Math.floor(size.width * scale), height: Math.floor(size.height * scale) };
   assign(root, frame).replaceChildren(backdrop ?? "", ...parts, ...signs, messageLayer);
-  nodes[focused]?.element.focus({ preventScroll: true });
   update();
+  const successor = [...nodes, ...messages.values()].find(({ element }) => focused && element.dataset.name === focused);
+  successor?.element.focus({ preventScroll: true });
 }
 
 /** Draws new cards, in larger boxes if they need them. */
@@ -233,14 +237,14 @@ function cutLabel(path, text) {
 function updateLinks(trace) {
   const { cursor, selection } = player;
   const blocked = new Set(trace.blockedLinks(cursor.time).map(([from, to]) => `${boxOf(trace, from)} ${boxOf(trace, to)}`));
-  const name = (/** @type {number} */ index) => (trace.isClient(index) ? "clients" : trace.viewer.clip(trace.name(index), 12));
+  const name = (/** @type {number} */ index) => (trace.isClient(index) ? "clients" : trace.name(index));
   for (const link of links.values()) {
     const { from, to, path, element, sign } = link, there = blocked.has(`${from} ${to}`), back = blocked.has(`${to} ${from}`);
     const oneWay = there !== back && (there ? `${name(from)} → ${name(to)} cut` : `${name(to)} → ${name(from)} cut`);
     const cut = oneWay || String(there);
     if (link.cut !== cut) {
       Object.assign(link, { cut, label: undefined });
-      if (oneWay) link.label = cutLabel(path, oneWay);
+      if (oneWay && !stage.wire) link.label = cutLabel(path, oneWay);
       sign.replaceChildren(...(there || back ? cutSign(there ? path : reversed(path), there !== back) : []));
       if (link.label) sign.append(svg("text", { transform: translate(link.label) }, oneWay));
     }
@@ -266,14 +270,14 @@ function routeOf(trace, { from, to }) {
  */
 function buildMessage(trace, message) {
   const { from, to, sent, lost } = message;
-  const text = `${lost ? "✕ " : ""}${trace.viewer.clip(trace.label(message), 20)}`, width = text.length * LETTER_WIDTH + 14;
+  const text = `${lost ? "✕ " : ""}${trace.label(message)}`, width = text.length * LETTER_WIDTH + 14;
   const colour = trace.isClient(from) || trace.isClient(to) ? "client" : `m${trace.events.label[sent] % 5}`;
   const description = `${trace.label(message)} from ${trace.name(from)} to ${trace.name(to)}${lost ? ", lost" : ""}`;
   const path = routeOf(trace, message), { angle } = along(path, 0.5), label = { width, height: LABEL_HEIGHT };
   const reach = Math.min(width / 2 / Math.abs(Math.cos(angle)), LABEL_HEIGHT / 2 / Math.abs(Math.sin(angle)));
   const element = svg(
     "g",
-    { class: `message ${lost ? "lost" : colour}`, "data-message": trace.label(message), "aria-label": description, ...selectable({ kind: "message", message }) },
+    { class: `message ${lost ? "lost" : colour}`, "data-message": trace.label(message), "data-name": `${trace.number(sent)} ${message.until}`, "aria-label": description, ...selectable({ kind: "message", message }) },
     svg("title", {}, trace.viewer.clip(trace.viewer.textOf(sent), 300)),
     svg("circle", { r: 6 }),
     svg("path", { d: "M-3-6 8 0-3 6z", transform: `rotate(${((angle * 180) / Math.PI).toFixed(1)}) translate(${reach.toFixed(1)} 0)` }),
@@ -287,6 +291,7 @@ function buildMessage(trace, message) {
 
 /**
  * Moves the messages. One is a dot if it is no part of the story, or if its label would cover a card or an earlier label.
+ * A dot is not drawn while it would cover a label or a card.
  * @param {Trace} trace
  */
 function updateMessages(trace) {
@@ -297,6 +302,8 @@ function updateMessages(trace) {
     messages.delete(message);
   }
   const dimmed = new Set([...inFlight].filter((message) => isBackground(trace, message, cursor.time))), taken = cutLabels();
+  /** @type {[SVGGElement, Box][]} */
+  const dots = [];
   for (const message of inFlight) {
     const drawn = messages.get(message) ?? buildMessage(trace, message), { element, label, wire } = drawn;
     messages.set(message, drawn);
@@ -306,10 +313,15 @@ function updateMessages(trace) {
     const box = { ...(wire ? alongLine(wire, share) : along(routeOf(trace, message), share, offset)), ...label };
     const hasLabel = lane !== null && taken.every((other) => areApart(box, other, 1));
     if (hasLabel) taken.push(box);
+    else if (!isSelected) dots.push([element, { ...box, width: DOT_SIZE, height: DOT_SIZE }]);
+    element.classList.remove("yielding");
     element.classList.toggle("unlabelled", !hasLabel);
     element.classList.toggle("dimmed", isDimmed);
     assign(element, { transform: translate(box), "aria-pressed": String(isSelected) });
   }
+  // The text of a card ends before its edge.
+  const texts = [...taken, ...stage.boxes.map((box) => ({ ...box, width: box.width - DOT_SIZE, height: box.height - DOT_SIZE }))];
+  for (const [element, dot] of dots) element.classList.toggle("yielding", !texts.every((box) => areApart(dot, box, 0)));
 }
 
 function update() {

@@ -1,6 +1,7 @@
-// Shows the report's space-time diagram, with a line at the current time.
+// Shows the report's space-time diagram, with the story's captions and a line at the current time.
 
 import { byId } from "./dom.js";
+import { narration } from "./narration.js";
 import { player } from "./player.js";
 
 /** Clients are shown at first only if each has this many pixels, or they would push the nodes out of view. */
@@ -24,6 +25,10 @@ export function layOutDiagram() {
   if (clients !== all.length) showClients.checked = all.length * WIDTH_PER_CLIENT <= scroller.clientWidth;
   clients = all.length;
   viewer.view.hide = showClients.checked ? [] : all;
+  viewer.diagram.captions = narration.steps.map(({ at, event, kind, text }, index) => {
+    const own = (event ?? -1) - trace.events.first, isFault = kind !== "action" && kind !== "evidence";
+    return { event: trace.events.at[own] === at ? own : viewer.lastAt(at), text: `${narration.markOf(index)}${kind === "violation" ? "" : "."} ${text}`, isFault };
+  });
   viewer.readColours();
   viewer.layOut();
   followCursor();
@@ -36,11 +41,13 @@ function followCursor() {
   const isAtEvent = events.at[cursor.event] === cursor.time;
   const y = isAtEvent && !Number.isNaN(row) ? row : viewer.yAt(scale, cursor.time);
   viewer.view.e = isAtEvent ? cursor.event : -1;
-  byId("now").style.top = `${y}px`;
-  byId("now").hidden = isAtEvent && !Number.isNaN(row);
+  viewer.diagram.now = isAtEvent && !Number.isNaN(row) ? null : y;
+  viewer.diagram.caption = narration.isAtStep ? narration.index : -1;
   const top = scroller.scrollTop, height = scroller.clientHeight;
   if (y < top + EDGE || y > top + height - EDGE) scroller.scrollTop = y - (player.playing ? height - EDGE : height / 2);
   if (isAtEvent && !player.playing) viewer.reveal(cursor.event);
+  const lines = scale.notes.filter(({ caption }) => caption === viewer.diagram.caption).map((note) => note.y);
+  if (lines.length > 0) scroller.scrollTop = Math.min(Math.max(scroller.scrollTop, Math.max(...lines) + EDGE / 2 - height), lines[0] - EDGE);
   viewer.redraw();
 }
 
@@ -63,10 +70,12 @@ function select(click) {
   else player.select(trace.isClient(node) || trace.viewer.isEverywhere(event) ? null : { kind: "node", node });
 }
 
-player.loaded.listen(() => {
-  if (!byId("diagram-view").hidden) layOutDiagram();
-});
-player.moved.listen(followCursor);
+for (const { loaded } of [player, narration]) {
+  loaded.listen(() => {
+    if (!byId("diagram-view").hidden) layOutDiagram();
+  });
+}
+narration.moved.listen(followCursor);
 new ResizeObserver(layOutDiagram).observe(scroller);
 showClients.addEventListener("change", layOutDiagram);
 scroller.addEventListener("click", select);

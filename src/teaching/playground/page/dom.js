@@ -1,5 +1,8 @@
 // Builds elements. Strings become text nodes and attribute values, so markup in a scenario stays text.
 
+import { listen, manage, reconcile } from "./reconcile.js";
+import { keepingFocus } from "./report/viewer.js";
+
 /** @typedef {Record<string, string | number | boolean | undefined | ((event: any) => unknown)>} Attributes */
 /** @typedef {Node | string | false | null | undefined} Child */
 
@@ -11,7 +14,7 @@
  */
 export function assign(element, attributes) {
   for (const [name, value] of Object.entries(attributes)) {
-    if (typeof value === "function") element.addEventListener(name, value);
+    if (typeof value === "function") listen(element, name, value);
     else if (value === undefined || value === false) element.removeAttribute(name);
     else element.setAttribute(name, value === true ? "" : String(value));
   }
@@ -28,7 +31,7 @@ const present = (children) => children.filter((child) => typeof child === "strin
  * @param {Child[]} children
  */
 export function html(tag, attributes = {}, ...children) {
-  const element = assign(document.createElement(tag), attributes);
+  const element = assign(manage(document.createElement(tag)), attributes);
   element.append(...present(children));
   return element;
 }
@@ -65,14 +68,13 @@ export function byId(id, type) {
 }
 
 /**
- * Replaces an element's children. The focus moves to the new element with the same id.
+ * Redraws an element's children. See `reconcile.js`.
  * @param {Element} parent
  * @param {Child[]} children
  */
 export function fill(parent, ...children) {
-  const focused = parent.contains(document.activeElement) ? document.activeElement?.id : undefined;
-  parent.replaceChildren(...present(children));
-  if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+  const nodes = present(children).map((child) => (typeof child === "string" ? new Text(child) : child));
+  keepingFocus(parent, () => reconcile(parent, nodes));
 }
 
 /**
@@ -106,10 +108,29 @@ export const pageScale = () => parseFloat(getComputedStyle(document.documentElem
 const breakable = (code) => code.split(/(?<=[./=])(?=[A-Za-z])/).flatMap((word, index) => (index > 0 ? [html("wbr"), word] : [word]));
 
 /**
- * Returns a description with its `backticked` parts as code elements.
+ * Returns a description with its `backticked` parts as code elements. A backtick without a partner stays.
  * @param {string} text
  */
-export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? html("code", {}, ...breakable(part)) : part));
+export const prose = (text) => text.split(/`([^`]*)`/).map((part, index) => (index % 2 ? html("code", {}, ...breakable(part)) : part));
+
+/**
+ * Returns a typed value without the quotes that may surround it, which a phone's keyboard makes curly.
+ * @param {string} text
+ */
+export const unquoted = (text) => text.trim().replace(/^["“„](.*)["”“]$/, "$1");
+
+/**
+ * Returns the text of a string in a scenario, and any other value as it is written.
+ * @param {string} value
+ * @returns {string}
+ */
+export function textOf(value) {
+  try {
+    return value.startsWith('"') ? JSON.parse(value) : value;
+  } catch {
+    return unquoted(value);
+  }
+}
 
 /**
  * @param {number} count

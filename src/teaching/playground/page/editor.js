@@ -4,6 +4,7 @@ import { perform } from "./activity.js";
 import "./assist.js";
 import { assign, button, byId, fill, html, plural, prose } from "./dom.js";
 import { highlight } from "./highlight.js";
+import { showValue } from "./reconcile.js";
 import { session } from "./session.js";
 import { definePanel } from "./tabs.js";
 import { term } from "./terms.js";
@@ -17,6 +18,14 @@ let timer = 0;
 /** The number of submissions of typed text that have not run yet. */
 let submitted = 0;
 let locks = 0;
+/** The text that the page has last put into the area. That ends the area's own undo history. */
+let placed = { text: "", isEdited: false };
+
+/**
+ * Returns whether the text area can undo or redo typing itself. Beyond that, the session does.
+ * @param {boolean} isRedo
+ */
+export const hasOwnHistory = (isRedo) => (isRedo ? placed.isEdited : area.value !== placed.text);
 
 /**
  * Makes the text read-only until `work` ends, because its result replaces the text or refers to it.
@@ -57,7 +66,7 @@ function diagnosticItem({ severity, code, message, help, start, end }) {
 }
 
 /** Runs the typed text now, instead of after the pause. */
-function submitText() {
+export function submitText() {
   if (!timer) return;
   clearTimeout(timer);
   timer = 0;
@@ -71,13 +80,17 @@ function submitText() {
 
 session.changed.listen(() => {
   const { draft, diagnostics, omitted, run } = session;
-  if (!timer && !submitted && area.value !== draft.text) area.value = draft.text;
+  if (!timer && !submitted && area.value !== draft.text) {
+    placed = { text: draft.text, isEdited: false };
+    showValue(area, draft.text, { replacesTyping: true });
+  }
   assign(area, { "aria-invalid": String(!run && diagnostics.length > 0) });
   fill(byId("diagnostics"), ...diagnostics.map(diagnosticItem), omitted > 0 && html("li", { class: "note" }, `${plural(omitted, "more problem")} not shown.`));
 });
 
 definePanel("editor", drawText);
 area.addEventListener("input", () => {
+  placed.isEdited = true;
   clearTimeout(timer);
   timer = setTimeout(submitText, TYPING_PAUSE_MS);
   drawText();

@@ -6,10 +6,10 @@
 
 import { announce, perform } from "./activity.js";
 import { STARTERS, openShipped } from "./chooser.js";
-import { button, byId, fill, html, plural, prose } from "./dom.js";
-import { markdown } from "./exercise_markdown.js";
+import { button, byId, fill, html, plural } from "./dom.js";
+import { inline, markdown } from "./exercise_markdown.js";
 import { PartView } from "./exercise_part.js";
-import { recall, store } from "./exercise_work.js";
+import { onChangeElsewhere, recall, store } from "./exercise_work.js";
 import { player } from "./player.js";
 import { backend, session } from "./session.js";
 import { showTab } from "./tabs.js";
@@ -78,6 +78,7 @@ function markSolved({ id }, hasPassed) {
   if (Boolean(recall(`${id}:solved`)) === hasPassed) return;
   store(`${id}:solved`, hasPassed);
   renderChoice();
+  renderScore();
 }
 
 function renderHints() {
@@ -90,7 +91,7 @@ function renderHints() {
   };
   fill(
     byId("hints"),
-    html("ol", {}, ...hints.slice(0, read).map((hint) => html("li", {}, ...prose(hint)))),
+    html("ol", {}, ...hints.slice(0, read).map((hint) => html("li", {}, ...inline(hint)))),
     read < hints.length && button({ id: "hint", click: reveal }, `Show hint ${read + 1} of ${hints.length}`),
   );
 }
@@ -98,10 +99,12 @@ function renderHints() {
 const isSolved = () => parts.length > 0 && parts.every(({ result }) => result?.outcome === "passed");
 
 function renderScore() {
-  const points = plural(parts.reduce((sum, { part }) => sum + part.points, 0), "point");
+  const total = parts.reduce((sum, { part }) => sum + part.points, 0), points = plural(total, "point");
   const score = parts.reduce((sum, { result }) => sum + (result?.score ?? 0), 0);
-  byId("score").textContent = parts.every(({ result }) => result) ? `${score} of ${points}` : "Not verified yet";
-  byId("debrief").hidden = !isSolved();
+  const hasPassed = Boolean(recall(`${exercise?.id}:solved`));
+  if (hasPassed) byId("score").textContent = `${total} of ${points}`;
+  else byId("score").textContent = parts.every(({ result }) => result) ? `${score} of ${points}` : "Not verified yet";
+  byId("debrief").hidden = !hasPassed;
 }
 
 /**
@@ -131,8 +134,9 @@ async function render(opened, task) {
   const next = listing?.find(({ number }) => number > opened.number);
   fill(byId("task"), ...markdown(opened.files["task.md"]));
   fill(byId("other-files"), ...others.map((name) => fileItem(opened, name)));
-  fill(byId("parts"), ...parts.map(({ element }) => element));
-  fill(byId("debrief"), html("h2", {}, "Solved"), html("p", {}, ...prose(opened.debrief)), next && html("a", { href: `#exercise=${next.id}` }, `Next: ${next.title}`));
+  // Each part keeps its own elements, so they must enter the page.
+  byId("parts").replaceChildren(...parts.map(({ element }) => element));
+  fill(byId("debrief"), html("h2", {}, "Solved"), html("p", {}, ...inline(opened.debrief)), next && html("a", { href: `#exercise=${next.id}` }, `Next: ${next.title}`));
   byId("exercise-about").textContent = `Level ${opened.level} · about ${opened.minutes} minutes`;
   view.querySelectorAll(".panel").forEach((panel) => panel.scrollTo(0, 0));
   renderHints();
@@ -190,6 +194,12 @@ choice.addEventListener("change", () => {
   perform("Opening the exercise", (task) => openExercise(id, task)).then(renderChoice);
 });
 byId("verify").addEventListener("click", () => perform("Verifying", verify));
+onChangeElsewhere(() => perform("Reading your answers", async (task) => {
+  for (const part of parts) await part.refresh(task);
+  renderChoice();
+  renderHints();
+  renderScore();
+}));
 addEventListener("hashchange", ({ newURL }) => {
   if (exerciseIn(newURL) === null) setShown(false);
   else perform("Opening the exercise", async (task) => void (await openExerciseLink(newURL, task)));

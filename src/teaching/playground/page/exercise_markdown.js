@@ -2,20 +2,21 @@
 //
 // Elements are built from the text, so HTML in a task stays text. Other syntax is shown as written.
 
-import { html } from "./dom.js";
+import { html, prose } from "./dom.js";
 
 const INLINE = /(`[^`]+`|\*\*[^*]+\*\*|\*[^*\s][^*]*\*)/;
 const BLOCK = /^```.*\n([^]*?)^```$|^.+(?:\n(?!```).+)*/gm;
 const BULLET = /^- /m;
 
 /**
+ * Renders the code and the emphasis of one paragraph, such as a setting's documentation.
  * @param {string} text
  * @returns {(Node | string)[]}
  */
-function inline(text) {
+export function inline(text) {
   return text.split(INLINE).map((part, index) => {
     if (index % 2 === 0) return part;
-    if (part.startsWith("`")) return html("code", {}, part.slice(1, -1));
+    if (part.startsWith("`")) return prose(part)[1];
     return part.startsWith("**") ? html("strong", {}, ...inline(part.slice(2, -2))) : html("em", {}, ...inline(part.slice(1, -1)));
   });
 }

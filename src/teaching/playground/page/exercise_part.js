@@ -4,10 +4,12 @@
 //   the text area ───────────────────▶                 └─verify───▶ result
 
 import { messageOf, perform } from "./activity.js";
-import { assign, button, fill, html, plural, prose, saveFile } from "./dom.js";
+import { assign, button, fill, html, plural, prose, saveFile, textOf, unquoted } from "./dom.js";
+import { inline } from "./exercise_markdown.js";
 import { Answer } from "./exercise_work.js";
+import { resetControl, showValue } from "./reconcile.js";
 import { backend } from "./session.js";
-import { controlsOf } from "./settings.js";
+import { controlsOf, toRon } from "./settings.js";
 
 /** @import { Task } from "./activity.js" */
 /** @import { Exercise, Part, Question } from "./exercise_work.js" */
@@ -41,6 +43,9 @@ function dedent(value) {
   return value.replaceAll(`\n${" ".repeat(depth)}`, "\n");
 }
 
+/** @param {HTMLInputElement} control */
+const answerOf = ({ value }) => JSON.stringify(unquoted(value) || "?");
+
 export class PartView {
   /** @type {Result | null} The result for the current text. */
   result = null;
@@ -51,6 +56,8 @@ export class PartView {
   #source = html("details", { class: "whole-file" }, html("summary", {}, "The whole file"), this.#area);
   #exercise;
   #host;
+  /** The answer that this tab has last stored or shown. */
+  #known = "";
 
   /**
    * @param {Exercise} exercise
@@ -72,7 +79,7 @@ export class PartView {
       "section",
       { class: "part", "data-file": file, "aria-label": file },
       html("div", { class: "heading" }, html("h2", {}, html("code", {}, file)), html("span", { class: "quiet" }, plural(points, "point"))),
-      html("p", {}, ...prose(goal)),
+      html("p", {}, ...inline(goal)),
       this.#controls, this.#diagnostics, this.#source,
       html(
         "p",
@@ -93,8 +100,23 @@ export class PartView {
   /** @param {Parameters<Answer["update"]>[0]} change */
   #update(change) {
     this.answer.update(change);
+    this.#known = this.#stored();
     this.#host.onEdit();
     this.#show(null);
+  }
+
+  #stored() {
+    return JSON.stringify([this.answer.text, this.answer.pending]);
+  }
+
+  /**
+   * Shows what another tab has changed.
+   * @param {Task} task
+   */
+  async refresh(task) {
+    if (this.#known === this.#stored()) return;
+    this.#show(null);
+    await this.render(task);
   }
 
   #reset() {
@@ -128,15 +150,16 @@ export class PartView {
    */
   #set(path, value) {
     this.#stage(path, value);
-    perform("Applying the change", (task) => this.applyPending(task));
+    perform("Applying the change", (task) => this.applyPending(task, path));
   }
 
   /**
    * Writes the pending values into the text. Throws at one that is malformed, which stays in its control.
    * @param {Task} task
+   * @param {string} [only] The path of the one value to write. The user may be typing another.
    */
-  async applyPending(task) {
-    const entries = Object.entries(this.answer.pending);
+  async applyPending(task, only) {
+    const entries = Object.entries(this.answer.pending).filter(([path]) => path === (only ?? path));
     for (const [path, value] of entries) {
       const before = this.answer.text;
       try {
@@ -161,38 +184,41 @@ export class PartView {
 
   /** @param {Task} task */
   async render({ signal }) {
+    const request = this.#request("editable");
     /** @type {{settings: Setting[], diagnostics: Diagnostic[]}} */
-    const { settings, diagnostics } = await backend.request(this.#request("editable"), { signal });
-    if (this.#area.value !== this.answer.text) this.#area.value = this.answer.text;
+    const { settings, diagnostics } = await backend.request(request, { signal });
+    // Whatever has changed the text meanwhile renders it again.
+    if (request.text !== this.answer.text) return;
+    this.#known = this.#stored();
+    showValue(this.#area, this.answer.text, { replacesTyping: true });
     fitRows(this.#area);
     // After a syntax error there are no controls, and only the text can be corrected.
     this.#source.open ||= settings.length === 0;
-    const focused = document.activeElement, isTyping = focused?.matches("textarea, [type=text]");
     const items = settings.map((saved) => {
       const setting = { ...saved, value: this.answer.pending[saved.path] ?? dedent(saved.value) };
       const question = this.part.questions.find(({ field }) => field === setting.path);
       return question ? this.#questionItem(question, setting.value) : this.#settingItem(setting);
     });
-    const caret = isTyping ? /** @type {HTMLInputElement} */ (focused).selectionStart : null;
     fill(this.#controls, ...items);
-    if (caret !== null && document.activeElement?.id === focused?.id) /** @type {HTMLInputElement} */ (document.activeElement).setSelectionRange(caret, caret);
+    // Each input is stored at once, so no control holds anything newer.
+    this.#controls.querySelectorAll("input, select, textarea").forEach(resetControl);
     fill(this.#diagnostics, ...diagnostics.map(diagnosticItem));
   }
 
   /** @param {Setting} setting */
   #settingItem(setting) {
-    const { path, description, kind, value, choices } = setting;
+    const { path, description, value, choices } = setting;
     const [control] = controlsOf(setting, (_, typed) => this.#set(path, typed));
     const meaning = choices?.find(({ name }) => name === /\w+/.exec(value)?.[0])?.description ?? "";
     assign(control, { id: this.#idOf(path), "data-path": path });
-    if (kind === "ron") assign(control, { input: ({ target }) => this.#stage(path, target.value.trim() || "None") });
+    if (!control.matches("select, [type=checkbox]")) assign(control, { input: ({ target }) => this.#stage(path, toRon(setting, target.value)) });
     if (control instanceof HTMLTextAreaElement) fitRows(assign(control, { class: "code" }));
     return html(
       "li",
       { class: "entry setting" },
       html("label", { for: control.id }, html("code", {}, path)),
       control,
-      html("p", { class: "quiet" }, ...prose(`${description} ${meaning}`.trim())),
+      html("p", { class: "quiet" }, ...inline(`${description} ${meaning}`.trim())),
     );
   }
 
@@ -201,9 +227,9 @@ export class PartView {
    * @param {string} written
    */
   #questionItem({ field, asks, choices }, written) {
-    const value = written.replace(/^"(.*)"$/, "$1"), id = this.#idOf(field);
-    const change = (/** @type {{target: HTMLInputElement}} */ { target }) => this.#set(field, JSON.stringify(target.value.trim() || "?"));
-    const input = (/** @type {{target: HTMLInputElement}} */ { target }) => this.#stage(field, JSON.stringify(target.value));
+    const value = textOf(written), id = this.#idOf(field);
+    const change = (/** @type {{target: HTMLInputElement}} */ { target }) => this.#set(field, answerOf(target));
+    const input = (/** @type {{target: HTMLInputElement}} */ { target }) => this.#stage(field, answerOf(target));
     const radio = (/** @type {string} */ choice) => html(
       "label",
       {},
@@ -211,7 +237,7 @@ export class PartView {
       choice,
     );
     const controls = choices.length > 0 ? choices.map(radio) : [html("input", { type: "text", id, value: value === "?" ? "" : value, "aria-label": field, autocomplete: "off", input, change })];
-    return html("li", { class: "entry" }, html("fieldset", { "data-path": field }, html("legend", {}, ...prose(asks)), ...controls));
+    return html("li", { class: "entry" }, html("fieldset", { "data-path": field }, html("legend", {}, ...inline(asks)), ...controls));
   }
 
   /** @param {Task} task */
@@ -227,7 +253,7 @@ export class PartView {
   /** @param {Line} line */
   #lineItem({ mark, met, message, run }) {
     const open = run && button({ class: "link", "data-seed": run.seed, click: () => this.#host.openRun(this.part.file, run.text, run.seed) }, `Open seed ${run.seed}`);
-    return html("li", { class: met ? "met" : "unmet" }, html("span", { class: "mark" }, mark), html("div", {}, html("span", { class: "claim" }, message), " ", open));
+    return html("li", { class: met ? "met" : "unmet" }, html("span", { class: "mark" }, mark), html("div", {}, html("span", { class: "claim" }, ...prose(message)), " ", open));
   }
 
   /** @param {Result | null} result */
@@ -238,7 +264,7 @@ export class PartView {
       html("h3", {}, `${result.outcome}: ${result.score} of ${plural(this.part.points, "point")}`),
       html("ul", { class: "plain" }, ...result.lines.map((line) => this.#lineItem(line))),
       html("ul", { class: "plain problems" }, ...result.diagnostics.map(diagnosticItem)),
-      result.note && html("p", { class: "quiet" }, result.note),
+      result.note && html("p", { class: "quiet" }, ...prose(result.note)),
     ] : []));
     this.#host.onResult();
   }

@@ -51,13 +51,20 @@ export function store(key, value) {
   }
 }
 
-/** One editable file. */
+/**
+ * Calls a function whenever another tab has changed the work.
+ * @param {() => void} listener
+ */
+export function onChangeElsewhere(listener) {
+  addEventListener("storage", ({ key }) => {
+    if (key === null || key.startsWith(PREFIX)) listener();
+  });
+}
+
+/** One editable file. It keeps no copy of its own, which would overwrite the changes of another tab. */
 export class Answer {
-  /** @type {string} */
-  text;
-  /** @type {Record<string, string>} By path, the typed values that are not yet in the text, such as an unbalanced list. */
-  pending;
   #key;
+  #starter;
 
   /**
    * @param {Exercise} exercise
@@ -65,14 +72,22 @@ export class Answer {
    */
   constructor(exercise, file) {
     this.#key = `${exercise.id}/${file}`;
-    const saved = recall(this.#key);
-    this.text = typeof saved?.text === "string" ? saved.text : exercise.files[file];
-    this.pending = { ...saved?.pending };
+    this.#starter = exercise.files[file];
+  }
+
+  /** @returns {string} */
+  get text() {
+    const text = recall(this.#key)?.text;
+    return typeof text === "string" ? text : this.#starter;
+  }
+
+  /** @returns {Record<string, string>} By path, the typed values that are not yet in the text, such as an unbalanced list. */
+  get pending() {
+    return { ...recall(this.#key)?.pending };
   }
 
   /** @param {{text?: string, pending?: Record<string, string>}} change */
   update(change) {
-    Object.assign(this, change);
-    store(this.#key, { text: this.text, pending: this.pending });
+    store(this.#key, { text: this.text, pending: this.pending, ...change });
   }
 }

@@ -1,13 +1,15 @@
 // Encodes a run in a URL fragment, which browsers do not send to a server.
 //
-//   #v=1&scenario=NAME&seed=7&t=NANOSECONDS&key=FIELD=VALUE&near=NANOSECONDS&hash=PREFIX&text=DEFLATE_BASE64URL
+//   #v=1&scenario=NAME&seed=7&t=NANOSECONDS&event=ID&step=NUMBER&view=TAB&key=FIELD=VALUE&near=NANOSECONDS&hash=PREFIX&text=DEFLATE_BASE64URL
 //
-// Without `text`, NAME is a shipped scenario. `key` is followed from the time `near`. Only `scenario` is required.
+// Without `text`, NAME is a shipped scenario. `key` is followed from the time `near`. Events and steps can
+// share the time `t`, so `event` and `step` choose among them. Only `scenario` is required.
 
 /** @import { Draft } from "./types.js" */
 
 /** @typedef {{key: string, near: number}} Key */
-/** @typedef {{name: string, seed: string, text: string | null, time: number | null, followed: Key | null, hash: string}} Link */
+/** @typedef {{time?: number, event?: number, step?: number, view?: string, followed?: Key | null}} Position */
+/** @typedef {{name: string, seed: string, text: string | null, hash: string} & Position} Link */
 
 /** A short link can inflate to any size, so decoding stops here. */
 export const TEXT_BYTES_MAX = 1 << 20;
@@ -47,11 +49,12 @@ export function parseSeed(text) {
 /**
  * @param {Draft} draft
  * @param {string | undefined} hash
- * @param {{time?: number, followed?: Key | null}} view
+ * @param {Position} position
  */
-export async function encodeFragment({ name, text, seed, shipped }, hash, { time, followed } = {}) {
+export async function encodeFragment({ name, text, seed, shipped }, hash, { time, event, step, view, followed } = {}) {
   const fields = new URLSearchParams({ v: FORMAT, scenario: name, seed });
   if (time !== undefined) fields.set("t", String(Math.round(time)));
+  for (const [field, value] of Object.entries({ event, step, view })) if (value) fields.set(field, String(value));
   if (followed) {
     fields.set("key", followed.key);
     fields.set("near", String(followed.near));
@@ -73,7 +76,8 @@ export async function decodeFragment(url) {
   const text = encoded === null ? null : await decompress(encoded).catch((error) => {
     throw error instanceof RangeError ? error : new Error("The scenario in this link is damaged. Check that the whole link was copied.");
   });
-  const time = Number(fields.get("t") ?? NaN), key = fields.get("key"), near = Number(fields.get("near"));
+  const [time, event, step] = ["t", "event", "step"].map((field) => Number(fields.get(field) ?? NaN)).map((number) => (Number.isFinite(number) ? number : undefined));
+  const view = fields.get("view") ?? undefined, key = fields.get("key"), near = Number(fields.get("near"));
   const followed = key ? { key, near: Number.isSafeInteger(near) && near > 0 ? near : 0 } : null;
-  return { name, text, seed: parseSeed(fields.get("seed") ?? "1"), time: Number.isFinite(time) ? time : null, followed, hash: fields.get("hash") ?? "" };
+  return { name, text, seed: parseSeed(fields.get("seed") ?? "1"), time, event, step, view, followed, hash: fields.get("hash") ?? "" };
 }

@@ -22,7 +22,7 @@
 const MARGIN = 8;
 const NARROW_WIDTH = 620;
 /** The widths that two and three columns are laid out for, and the least scale at which their text can be read. */
-const NATURAL_WIDTH = { two: 620, three: 820 }, SCALE_MIN = 0.75;
+const NATURAL_WIDTH = { two: 620, three: 820 }, SCALE_MIN = 0.91;
 /** The least distances between two cards, which leave room for a link and its messages. */
 const GAP = 44, COLUMN_GAP = 96;
 const CARD_WIDTH_MAX = 260, PAIR_WIDTH_MAX = 360;
@@ -75,7 +75,7 @@ export function place(trace, area, measure) {
  */
 function fitted(arrange, area, naturalWidth) {
   const at = (/** @type {number} */ scale) => ({ ...arrange({ width: area.width / scale, height: area.height / scale }), scale });
-  const wide = at(area.width / naturalWidth), scale = Math.max(SCALE_MIN, area.height / wide.size.height);
+  const wide = at(Math.max(SCALE_MIN, area.width / naturalWidth)), scale = Math.max(SCALE_MIN, area.height / wide.size.height);
   return scale < wide.scale - 0.001 ? at(scale) : wide;
 }
 

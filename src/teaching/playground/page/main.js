@@ -8,6 +8,7 @@
 import "./player.js";
 import "./actions.js";
 import "./charts.js";
+import "./clicks.js";
 import "./cluster.js";
 import "./contents.js";
 import "./diagram.js";
@@ -30,6 +31,7 @@ import { STARTERS, listScenarios, openShipped } from "./chooser.js";
 import { byId } from "./dom.js";
 import { openExerciseLink } from "./exercise.js";
 import { parseSeed } from "./fragment.js";
+import { showValue } from "./reconcile.js";
 import { session } from "./session.js";
 import { openLink } from "./sharing.js";
 
@@ -43,9 +45,9 @@ function showHeader() {
   document.documentElement.dataset.hash = run?.hash ?? "";
   byId("title").textContent = title;
   byId("player").classList.toggle("stale", !run);
-  byId("undo", HTMLButtonElement).disabled = past.length === 0;
-  byId("redo", HTMLButtonElement).disabled = future.length === 0;
-  seed.value = draft.seed;
+  byId("undo").ariaDisabled = String(past.length === 0);
+  byId("redo").ariaDisabled = String(future.length === 0);
+  showValue(seed, draft.seed);
 }
 
 /**
@@ -67,7 +69,7 @@ session.changed.listen(showHeader);
 seed.addEventListener("change", () => {
   const text = seed.value.trim();
   perform("Simulating", (task) => session.open({ ...session.draft, seed: parseSeed(text) }, task)).then(() => {
-    seed.value = session.draft.seed;
+    showValue(seed, session.draft.seed);
   });
 });
 byId("undo").addEventListener("click", () => perform("Simulating", (task) => session.undo(task)));

@@ -10,7 +10,7 @@ import { term } from "./terms.js";
 
 /** @import { Run, Verdict } from "./types.js" */
 
-const MARKS = { violated: "✗", unknown: "?", holds: "✓", not_exercised: "–" };
+const MARKS = { violated: "✗", unknown: "?", holds: "✓", not_exercised: "–", not_applicable: "–" };
 
 /** @param {Run | null} run */
 export const violationsOf = (run) => run?.verdicts.filter(({ verdict }) => verdict === "violated") ?? [];
@@ -121,7 +121,7 @@ function summaryOf(run) {
       expectationNote(run),
     ];
   }
-  const counts = [["holds", "hold"], ["not_exercised", "not exercised"], ["unknown", "unknown"]].flatMap(([word, label]) => {
+  const counts = [["holds", "hold"], ["not_exercised", "not exercised"], ["not_applicable", "not applicable"], ["unknown", "unknown"]].flatMap(([word, label]) => {
     const count = run.verdicts.filter(({ verdict }) => verdict === word).length;
     return count ? [word === "holds" ? plural(count, "property holds", "properties hold") : `${count} ${label}`] : [];
   });
@@ -129,7 +129,13 @@ function summaryOf(run) {
   const heading = outcome === "holds" ? "✓ No violation in this run"
     : outcome === "unmet" ? "The expected violation does not occur"
     : `? Undecided: ${run.expectation.reason || "nothing is checked"}`;
-  return [html("h2", {}, heading), html("p", {}, counts.join(", ") || "The scenario has no checks."), expectationNote(run)];
+  const expectHolds = () => perform("Simulating", (task) => session.edit([{ type: "set", path: "expect", value: "Holds" }], task));
+  return [
+    html("h2", {}, ...prose(heading)),
+    html("p", {}, counts.join(", ") || "The scenario has no checks."),
+    expectationNote(run),
+    outcome === "unmet" && button({ id: "expect-holds", class: "link", click: expectHolds }, "Expect no violation"),
+  ];
 }
 
 function renderSummary() {

@@ -19,6 +19,29 @@ const BUSY_GAP_MS = 900, IDLE_GAP_MS = 250;
 /** A longer frame, as in a background tab, does not skip ahead. */
 const FRAME_MS_MAX = 100;
 
+/**
+ * Returns the node, link or message of a new trace that was selected in the previous one.
+ * @param {Selection} selection
+ * @param {Trace} previous
+ * @param {Trace} trace
+ * @returns {Selection | null}
+ */
+function counterpartOf(selection, previous, trace) {
+  const find = (/** @type {number} */ endpoint) => trace.endpoints.findIndex(({ name }) => name === previous.name(endpoint));
+  if (selection.kind === "node") {
+    const node = find(selection.node);
+    return node >= 0 && !trace.isClient(node) ? { kind: "node", node } : null;
+  }
+  if (selection.kind === "link") {
+    const from = find(selection.from), to = find(selection.to);
+    return from >= 0 && to >= 0 ? { kind: "link", from, to } : null;
+  }
+  const old = selection.message, from = find(old.from), to = find(old.to);
+  const same = trace.messages.filter((it) => it.from === from && it.to === to && it.since === old.since && trace.number(it.sent) === previous.number(old.sent));
+  const message = same.find(({ until }) => until === old.until) ?? same[0];
+  return message ? { kind: "message", message } : null;
+}
+
 class Player {
   /** @type {Trace | null} The latest run; it is kept while the text has errors. */
   trace = null;
@@ -37,18 +60,19 @@ class Player {
   #frame = 0;
   #scenario = "";
 
-  /** Follows the session. An edit keeps the time and the selected node; another scenario resets them. */
+  /** Follows the session. An edit keeps the time and the selection; another scenario resets them. */
   load() {
     const { run, draft, pauseAt } = session;
     if (!run) return this.pause();
     const previous = this.trace, trace = new Trace(run), isEdit = previous && this.#scenario === draft.name;
-    const node = isEdit && this.selection?.kind === "node" ? previous.name(this.selection.node) : undefined;
-    const index = trace.endpoints.findIndex(({ name }) => name === node);
+    this.selection = isEdit && this.selection ? counterpartOf(this.selection, previous, trace) : null;
     this.trace = trace;
     this.#scenario = draft.name;
-    this.selection = index >= 0 && !trace.isClient(index) ? { kind: "node", node: index } : null;
     this.playing &&= Boolean(isEdit) && pauseAt === undefined;
-    this.#place(pauseAt ?? (isEdit ? this.cursor.time : trace.openingTime()));
+    const { time, event } = this.cursor, same = isEdit ? previous.number(event) - trace.events.first : -1;
+    this.#place(pauseAt ?? (isEdit ? time : trace.openingTime()));
+    // Several events can share the time.
+    if (pauseAt === undefined && trace.events.at[same] === time) this.cursor = { time, event: same };
     this.loaded.emit();
     this.moved.emit();
     this.selected.emit();

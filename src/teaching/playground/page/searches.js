@@ -1,7 +1,8 @@
 // The three searches: find a failing seed, shrink the failing run, and find the causes of its failure.
 
 import { notify, perform } from "./activity.js";
-import { button, byId, fill, html, plural } from "./dom.js";
+import { limitOf, showCauses } from "./causes.js";
+import { byId, plural } from "./dom.js";
 import { lockTextDuring } from "./editor.js";
 import { narration } from "./narration.js";
 import { violationsOf } from "./overview.js";
@@ -11,23 +12,9 @@ import { showTab } from "./tabs.js";
 /** @import { Task } from "./activity.js" */
 /** @import { Draft } from "./types.js" */
 
-/** @typedef {{change: string, outcome: string, sets: [string, string][], fix: {status: string, seeds: number | null} | null}} Cause */
-
 const SEEDS_MAX = 10_000;
 /** A scenario without random faults is first tried as it is, because a race needs none. */
 const CALM_SEEDS_MAX = 50;
-
-/** @type {Record<string, string>} */
-const FIX_STATUSES = {
-  fixes: "A fix",
-  limit: "A limit: it fails with more load or later repeats",
-  unconfirmed: "Not confirmed with other seeds",
-  rarer: "Not a fix: it fails with other faults",
-  only_this_seed: "Not a fix: other seeds still fail",
-  rejected: "Not a fix: see the full report",
-};
-
-const causes = byId("causes", HTMLDialogElement);
 
 /**
  * Returns the options of a request that reports its progress in runs.
@@ -37,9 +24,6 @@ const causes = byId("causes", HTMLDialogElement);
 function reporting({ signal, progress }, label) {
   return { signal, onProgress: (/** @type {{done: number}} */ { done }) => progress(`${label}: ${plural(done, "run")}`) };
 }
-
-/** @param {boolean} timedOut */
-const limitOf = (timedOut) => (timedOut ? "the time limit" : "its limit of runs");
 
 function showViolation() {
   narration.unfollow();
@@ -108,48 +92,9 @@ async function shrink(task) {
   else notify(`Not minimal: shrinking reached ${limitOf(timedOut)} after ${plural(runs, "run")}, ${sizes}. Shrink again to continue.`, "error");
 }
 
-/**
- * Confirmed fixes come first, then unconfirmed ones, then the changes that only explain this run.
- * @param {Cause} cause
- */
-function rankOf({ fix }) {
-  if (fix?.status === "fixes") return 0;
-  return fix?.status === "unconfirmed" ? 1 : 2;
-}
-
-/** @param {Cause} cause */
-function causeItem({ change, sets, fix }) {
-  const apply = () => {
-    causes.close();
-    perform("Simulating", (task) => session.edit(sets.map(([path, value]) => ({ type: "set", path, value })), task));
-  };
-  const evidence = fix?.status === "fixes" && fix.seeds ? `A fix in ${plural(fix.seeds, "seed")}` : FIX_STATUSES[fix?.status ?? ""];
-  return html(
-    "li",
-    { class: "entry heading" },
-    html("div", {}, change, evidence && html("p", { class: "quiet" }, evidence)),
-    sets.length > 0 && button({ "aria-label": `Apply: ${change}`, click: apply }, "Apply"),
-  );
-}
-
 /** @param {Task} task */
 async function why(task) {
-  /** @type {{text: string, timed_out: boolean, report: {causes: Cause[], untried: number}}} */
-  const { text, report, timed_out: timedOut } = await backend.request({ type: "why", ...subjectOf(session.draft) }, reporting(task, "Finding causes"));
-  const fixes = report.causes.filter(({ outcome }) => outcome === "holds").sort((one, other) => rankOf(one) - rankOf(other));
-  fill(
-    byId("causes-body"),
-    (timedOut || report.untried > 0) && html(
-      "p",
-      { id: "incomplete" },
-      html("strong", {}, "Incomplete: "),
-      `the search reached ${limitOf(timedOut)}`, report.untried > 0 && ` with ${plural(report.untried, "change")} untried`, ". Shrink the run first to make it faster.",
-    ),
-    html("p", {}, `The run was repeated with ${plural(report.causes.length, "change")}, one at a time. `, fixes.length ? "With this seed, it passes:" : "None of them makes it pass."),
-    html("ul", { class: "plain" }, ...fixes.map(causeItem)),
-    html("details", { open: fixes.length === 0 }, html("summary", {}, "Full report"), html("pre", {}, text)),
-  );
-  causes.showModal();
+  showCauses(await backend.request({ type: "why", ...subjectOf(session.draft) }, reporting(task, "Finding causes")));
 }
 
 byId("find").addEventListener("click", () => lockTextDuring(perform("Searching", find)));
@@ -157,7 +102,7 @@ byId("shrink").addEventListener("click", () => lockTextDuring(perform("Shrinking
 byId("why").addEventListener("click", () => lockTextDuring(perform("Finding causes", why)));
 session.changed.listen(() => {
   const isFailing = violationsOf(session.run).length > 0;
-  byId("find", HTMLButtonElement).disabled = !session.run;
-  byId("shrink", HTMLButtonElement).disabled = !isFailing;
-  byId("why", HTMLButtonElement).disabled = !isFailing;
+  byId("find").ariaDisabled = String(!session.run);
+  byId("shrink").ariaDisabled = String(!isFailing);
+  byId("why").ariaDisabled = String(!isFailing);
 });

@@ -134,7 +134,9 @@ class Session {
    * @param {Task} task
    */
   async #move(from, to, task) {
-    const draft = from.pop();
+    let draft = from.pop();
+    // The text area has undone that typing itself.
+    if (this.#wasTyped && draft?.text === this.draft.text) draft = from.pop();
     if (!draft) return;
     to.push(this.draft);
     this.#wasTyped = false;

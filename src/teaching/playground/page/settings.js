@@ -1,7 +1,8 @@
 // A control for each setting of the scenario, generated from the setting's description.
 
 import { messageOf, perform } from "./activity.js";
-import { assign, button, byId, fill, html, prose } from "./dom.js";
+import { assign, button, byId, fill, html, prose, textOf, unquoted } from "./dom.js";
+import { inline } from "./exercise_markdown.js";
 import { session } from "./session.js";
 import { definePanel } from "./tabs.js";
 
@@ -12,27 +13,39 @@ const QUOTED_KINDS = ["duration", "time", "probability", "rate", "text"];
 const QUANTITY = /^"?(\d+(?:\.\d+)?)([a-zµ%/]*)"?$/;
 
 const openSections = new Set(["protocol", "workload"]);
+/** @type {Map<string, {value: string, error?: string, subject?: string}>} By path, the values that wait for their run or were refused. */
+const entered = new Map();
 
 /**
- * Applies a value. A refused value stays in its control, with the error below it.
+ * Identifies what a refused value was to replace.
+ * @param {string} path
+ */
+const subjectOf = (path) => `${session.draft.name} ${valueOf(path)}`;
+
+/** @param {string} path */
+const valueOf = (path) => session.run?.settings.find((setting) => setting.path === path)?.value ?? "";
+
+/**
+ * Applies a value. A refused text stays in its control, with the error below it.
  * @param {Setting} setting
  * @param {string | ((current: string) => string)} value A function gets the value after all queued edits.
  */
-function set({ path }, value) {
-  perform("Simulating", async (task) => {
-    const current = session.run?.settings.find((setting) => setting.path === path)?.value ?? "";
+async function set({ path, kind, value: shown }, value) {
+  /** @type {NonNullable<ReturnType<typeof entered.get>>} */
+  const entry = { value: typeof value === "string" ? value : shown };
+  entered.set(path, entry);
+  invalidate();
+  await perform("Simulating", async (task) => {
     try {
-      await session.edit([{ type: "set", path, value: typeof value === "string" ? value : value(current) }], task);
+      await session.edit([{ type: "set", path, value: typeof value === "string" ? value : value(valueOf(path)) }], task);
     } catch (error) {
-      const control = document.getElementById(`set-${path}`);
-      if (control instanceof HTMLInputElement && control.type === "checkbox") control.checked = current === "true";
       if (task.signal.aborted) throw error;
-      control?.setAttribute("aria-invalid", "true");
-      const message = document.getElementById(`error-${path}`);
-      message?.replaceChildren(...prose(messageOf(error)));
-      message?.scrollIntoView({ block: "nearest" });
+      Object.assign(entry, { error: messageOf(error), subject: subjectOf(path) }, kind === "bool" && { value: valueOf(path) });
     }
   });
+  if (entered.get(path) === entry && !entry.error) entered.delete(path);
+  invalidate();
+  if (entry.error) document.getElementById(`error-${path}`)?.scrollIntoView({ block: "nearest" });
 }
 
 /**
@@ -47,8 +60,18 @@ function scaleButtons(setting) {
       const scaled = Number(digits) * factor;
       return `${kind === "integer" ? Math.floor(scaled) : Number(scaled.toPrecision(6))}${unit}`;
     });
-    return button({ id: `${verb.toLowerCase()}-${path}`, "aria-label": `${verb} ${path}`, click: () => set(setting, scale) }, label);
+    return button({ id: `${verb.toLowerCase()}-${path}`, "data-repeats": true, "aria-label": `${verb} ${path}`, click: () => set(setting, scale) }, label);
   });
+}
+
+/**
+ * Returns the text of a setting's control in RON.
+ * @param {Setting} setting
+ * @param {string} typed
+ */
+export function toRon({ kind }, typed) {
+  const text = typed.trim() || "None";
+  return QUOTED_KINDS.includes(kind) && text !== "None" ? JSON.stringify(unquoted(text)) : text;
 }
 
 /**
@@ -58,10 +81,7 @@ function scaleButtons(setting) {
  */
 export function controlsOf(setting, apply = set) {
   const { kind, value, choices = [] } = setting;
-  const submit = (/** @type {{target: HTMLInputElement}} */ { target }) => {
-    const text = target.value.trim() || "None";
-    apply(setting, QUOTED_KINDS.includes(kind) && text !== "None" ? JSON.stringify(text) : text);
-  };
+  const submit = (/** @type {{target: HTMLInputElement}} */ { target }) => apply(setting, toRon(setting, target.value));
   if (kind === "bool" && !setting.optional) {
     return [html("input", { type: "checkbox", checked: value === "true", change: ({ target }) => apply(setting, String(target.checked)) })];
   }
@@ -79,7 +99,7 @@ export function controlsOf(setting, apply = set) {
     );
     return [select];
   }
-  const shown = QUOTED_KINDS.includes(kind) ? value.replace(/^"(.*)"$/, "$1") : value;
+  const shown = QUOTED_KINDS.includes(kind) ? textOf(value) : value;
   const input = html("input", { type: "text", class: kind === "ron" && "wide", value: shown.replace(/\s*\n\s*/g, " "), spellcheck: "false", title: setting.accepts, change: submit });
   if (kind === "integer" && !setting.optional) assign(input, { type: "number", min: setting.min ?? false, max: setting.max ?? false });
   if (kind !== "ron" || !value.includes("\n")) return [input, ...scaleButtons(setting)];
@@ -95,20 +115,22 @@ function sectionOf({ path }) {
   return component || path.split(".")[0];
 }
 
-/** @param {Setting} setting */
-function settingItem(setting) {
+/** @param {Setting} saved */
+function settingItem(saved) {
+  if (entered.get(saved.path)?.error && entered.get(saved.path)?.subject !== subjectOf(saved.path)) entered.delete(saved.path);
+  const entry = entered.get(saved.path), setting = { ...saved, value: entry?.value ?? saved.value };
   const { path, description, written, value, choices } = setting, [control, ...accessories] = controlsOf(setting);
   const meaning = choices?.find(({ name }) => name === /\w+/.exec(value)?.[0]);
   const label = path.slice(sectionOf(setting).length + 1).split(/(?=\.)/).flatMap((part) => [part, html("wbr")]);
-  assign(control, { id: `set-${path}`, "aria-describedby": `about-${path} error-${path}` });
+  assign(control, { id: `set-${path}`, "aria-describedby": `about-${path} error-${path}`, "aria-invalid": Boolean(entry?.error) && "true" });
   return html(
     "li",
     { class: "entry setting" },
     html("label", { for: control.id, class: written && "written" }, ...label),
     control,
     ...accessories,
-    html("p", { id: `about-${path}`, class: "quiet" }, ...prose(description), ...prose(meaning?.description ? ` \`${meaning.name}\`: ${meaning.description}` : "")),
-    html("p", { id: `error-${path}`, class: "error", role: "alert" }),
+    html("p", { id: `about-${path}`, class: "quiet" }, ...inline(description), ...inline(meaning?.description ? ` \`${meaning.name}\`: ${meaning.description}` : "")),
+    html("p", { id: `error-${path}`, class: "error", role: "alert" }, ...prose(entry?.error ?? "")),
   );
 }
 
@@ -117,17 +139,16 @@ function settingItem(setting) {
  * @param {Setting[]} settings
  */
 function section(name, settings) {
-  const toggle = () => (details.open ? openSections.add(name) : openSections.delete(name));
-  const details = html(
+  const toggle = (/** @type {{target: HTMLDetailsElement}} */ { target }) => (target.open ? openSections.add(name) : openSections.delete(name));
+  return html(
     "details",
     { open: openSections.has(name), toggle },
     html("summary", { id: `section-${name}` }, name.replace(/^protocol\.(\w+)\./, "$1: ")),
     html("ul", { class: "plain" }, ...settings.map(settingItem)),
   );
-  return details;
 }
 
-definePanel("settings", () => {
+const invalidate = definePanel("settings", () => {
   const settings = session.run?.settings;
   if (!settings) return fill(byId("settings"), html("p", { class: "note" }, "There is no run to show."));
   const names = [...new Set(settings.map(sectionOf))];

@@ -7,16 +7,47 @@ import { decodeFragment, encodeFragment } from "./fragment.js";
 import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { backend, session, stemOf } from "./session.js";
-import { showTab } from "./tabs.js";
+import { showTab, tabShown } from "./tabs.js";
 
 /** @import { Task } from "./activity.js" */
+/** @import { Position } from "./fragment.js" */
 
 /** Most runs end sooner, and then their edit is written only once. */
 const PROPOSAL_DELAY_MS = 200;
+/** Browsers limit the rate of writes to the address, so a series of moves is written once. */
+const MOVE_DELAY_MS = 150;
 
 const dialog = byId("sharing", HTMLDialogElement);
 const link = byId("link", HTMLInputElement);
 const pasted = byId("pasted", HTMLInputElement);
+
+/** @returns {Position} */
+function currentPosition() {
+  const { trace, cursor: { time, event } } = player;
+  return {
+    time,
+    event: trace?.events.at[event] === time ? trace.number(event) : undefined,
+    step: narration.isAtStep ? narration.index + 1 : undefined,
+    view: byId("views").querySelector("[aria-selected=true]")?.id.replace("tab-", ""),
+    followed: narration.followed,
+  };
+}
+
+/**
+ * Goes to a time, and to the step or event of that time which a link names.
+ * @param {Position & {time: number}} position
+ * @param {Task} task
+ */
+async function goTo({ time, event = 0, step = 0 }, task) {
+  if (!player.trace || !session.run) return;
+  const { events, latency, run } = player.trace;
+  const isLoaded = events.n === run.page.about.total || (events.at[0] <= time && time <= events.at[events.n - 1]);
+  if (!isLoaded) await session.detailFrom(Math.max(0, time - latency), task);
+  if (narration.steps[step - 1]?.at === time) narration.go(step - 1);
+  else player.seek(time);
+  const { at, first } = player.trace.events;
+  if (at[event - first] === time && player.cursor.event !== event - first) player.seekEvent(event - first);
+}
 
 /**
  * Opens the run in a URL's fragment. Returns false if the fragment names no scenario.
@@ -26,15 +57,17 @@ const pasted = byId("pasted", HTMLInputElement);
 export async function openLink(url, task) {
   const decoded = await decodeFragment(url);
   if (!decoded) return false;
-  const { name, text, seed, time, followed, hash } = decoded;
+  const { name, text, seed, time, view, followed, hash } = decoded;
   if (text === null) await openShipped(name, seed, task);
   else await session.open({ name, text, seed, shipped: false }, task);
   narration.unfollow();
   if (followed && session.run) await narration.followFrom(followed, task).catch((error) => notify(messageOf(error), "error"));
-  if (time === null) narration.open();
-  else player.seek(time);
+  if (time === undefined) narration.open();
+  else await goTo({ ...decoded, time }, task);
+  const tab = [...byId("views").querySelectorAll("[role=tab]:not([hidden])")].find(({ id }) => id === `tab-${view}`);
+  if (tab) showTab(tab.id);
   // The sequence diagram has no row for a time between two steps.
-  if (!narration.isAtStep && !byId("sequence-view").hidden) showTab("tab-cluster");
+  else if (!narration.isAtStep && !byId("sequence-view").hidden) showTab("tab-cluster");
   if (session.run && !session.run.hash.startsWith(hash)) {
     notify("This run has a different hash than the shared one. The link was edited, or made with another version or program.", "error");
   }
@@ -47,23 +80,23 @@ let addressUpdates = 0;
  * Writes the run to the address, or an edit whose run has not ended, so that a reload keeps it.
  * Each write is a navigation for the browser, so the changes of one command share one.
  */
-async function updateAddress() {
+async function updateAddress(delay = 0) {
   const update = ++addressUpdates, before = location.hash, isCurrent = () => update === addressUpdates && location.hash === before;
-  await new Promise((resolve) => setTimeout(resolve, session.proposed ? PROPOSAL_DELAY_MS : 0));
-  if (!isCurrent()) return;
+  await new Promise((resolve) => setTimeout(resolve, session.proposed ? PROPOSAL_DELAY_MS : delay));
+  if (!isCurrent() || !session.draft.name || !byId("exercise").hidden) return;
   const { proposed, draft, run } = session;
-  const fragment = await (proposed ? encodeFragment(proposed, undefined) : encodeFragment(draft, run?.hash, { followed: narration.followed }));
-  if (isCurrent()) history.replaceState(null, "", fragment);
+  const fragment = await (proposed ? encodeFragment(proposed, undefined) : encodeFragment(draft, run?.hash, currentPosition()));
+  if (isCurrent() && fragment !== before) history.replaceState(null, "", fragment);
 }
 
 async function share() {
-  const { draft, run } = session, fragment = await encodeFragment(draft, run?.hash, { time: player.cursor.time, followed: narration.followed });
+  const { draft, run } = session, fragment = await encodeFragment(draft, run?.hash, currentPosition());
   // The server's address contains its token, and is of no use on another machine.
   const isLocal = backend.kind === "server";
   link.value = isLocal ? `splitbrain play "${fragment}"` : `${location.origin}${location.pathname}${fragment}`;
   byId("sharing-hint").textContent = isLocal
-    ? "This command opens the scenario, the seed, the current time and any followed key on any machine with splitbrain. It does not contain your server's private address. It can also be pasted below, in any playground."
-    : "This link has the scenario, the seed, the current time and any followed key.";
+    ? "This command opens the scenario, the seed, the current event, the view and any followed key on any machine with splitbrain. It does not contain your server's private address. It can also be pasted below, in any playground."
+    : "This link has the scenario, the seed, the current event, the view and any followed key.";
   byId("command").textContent = `splitbrain run ${stemOf(draft)}.ron --seed ${draft.seed}`;
   byId("copy").textContent = "Copy";
   dialog.showModal();
@@ -96,6 +129,10 @@ function openPasted() {
 
 session.changed.listen(updateAddress);
 narration.loaded.listen(updateAddress);
+narration.moved.listen(() => {
+  if (!player.playing) updateAddress(MOVE_DELAY_MS);
+});
+tabShown.listen(() => updateAddress(MOVE_DELAY_MS));
 session.proposalChanged.listen(updateAddress);
 byId("share").addEventListener("click", () => perform("Encoding the link", share));
 byId("download").addEventListener("click", () => perform("Downloading", download));

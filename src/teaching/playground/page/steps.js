@@ -1,7 +1,9 @@
 // The protocol's steps. Unticking one runs the protocol without it.
 
 import { perform } from "./activity.js";
-import { byId, fill, html, prose } from "./dom.js";
+import { byId, fill, html } from "./dom.js";
+import { inline } from "./exercise_markdown.js";
+import { resetControl } from "./reconcile.js";
 import { session } from "./session.js";
 import { definePanel } from "./tabs.js";
 import { term } from "./terms.js";
@@ -10,11 +12,11 @@ import { term } from "./terms.js";
 
 /** @param {Run["steps"][number]} step */
 function stepItem({ name, description, guards, omitted }) {
-  const change = async () => {
-    const action = { type: "step", name, omitted: !box.checked };
+  const change = async (/** @type {{target: HTMLInputElement}} */ { target }) => {
+    const action = { type: "step", name, omitted: !target.checked };
     await perform("Simulating", (task) => session.edit([action], task));
     // A refused edit does not render the panel again.
-    box.checked = !omitted;
+    resetControl(target);
   };
   const box = html("input", { type: "checkbox", id: `step-${name}`, checked: !omitted, change });
   return html(
@@ -22,7 +24,7 @@ function stepItem({ name, description, guards, omitted }) {
     { class: "entry step" },
     box,
     html("label", { for: box.id }, name),
-    html("p", { class: "quiet" }, ...prose(description), ...(guards ? [" Guards ", term(guards), "."] : [])),
+    html("p", { class: "quiet" }, ...inline(description), ...(guards ? [" Guards ", term(guards), "."] : [])),
   );
 }
 

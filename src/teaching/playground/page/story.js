@@ -82,6 +82,7 @@ function markNodes() {
   for (const element of byId("cluster-view").querySelectorAll("[data-node]")) {
     element.toggleAttribute("data-involved", names.includes(element.getAttribute("data-node") ?? ""));
   }
+  if (narration.isAtStep) reveal(byId("cluster-view"), byId("cluster-view").querySelector("[data-involved]"));
 }
 
 narration.loaded.listen(showList);

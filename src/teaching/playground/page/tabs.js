@@ -2,6 +2,9 @@
 
 import { assign, byId } from "./dom.js";
 import { session } from "./session.js";
+import { Signal } from "./signal.js";
+
+export const tabShown = new Signal();
 
 /** @type {Map<string, {render: () => void, isStale: boolean}>} By the id of the panel. */
 const panels = new Map();
@@ -39,6 +42,7 @@ export function showTab(id) {
     byId(panel).hidden = !isShown;
     refresh(panel);
   }
+  tabShown.emit();
 }
 
 for (const list of document.querySelectorAll("[role=tablist]")) {

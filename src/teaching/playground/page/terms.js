@@ -1,7 +1,7 @@
 // Explains a term in a popover beside it, with the text of `splitbrain explain`.
 
 import { messageOf } from "./activity.js";
-import { button, byId, fill, html } from "./dom.js";
+import { button, byId, fill, html, prose } from "./dom.js";
 import { backend } from "./session.js";
 
 const GAP = 8;
@@ -16,7 +16,7 @@ async function explain(anchor, name) {
   /** @type {string} */
   const text = await backend.request({ type: "explain", term: name }).then((response) => response.text, messageOf);
   if (!anchor.isConnected) return;
-  fill(popover, html("pre", { tabindex: 0, autofocus: true }, text.trimEnd()));
+  fill(popover, html("pre", { tabindex: 0, autofocus: true }, ...prose(text.trimEnd())));
   popover.togglePopover(true);
   const { left, top, bottom } = anchor.getBoundingClientRect(), { offsetWidth, offsetHeight } = popover;
   const fitsBelow = bottom + offsetHeight + GAP < innerHeight;
@@ -29,6 +29,5 @@ async function explain(anchor, name) {
  * @param {string} name
  */
 export function term(name, label = name) {
-  const element = button({ class: "term", "data-term": name, click: () => explain(element, name) }, label);
-  return element;
+  return button({ class: "term", "data-term": name, click: ({ currentTarget }) => explain(currentTarget, name) }, label);
 }

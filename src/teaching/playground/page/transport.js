@@ -1,8 +1,9 @@
 // The playback controls and the current event.
 
 import { announce, dismiss, notify, perform } from "./activity.js";
-import { assign, byId, plural, seconds, truncated } from "./dom.js";
+import { assign, byId, fill, plural, seconds, truncated } from "./dom.js";
 import { player } from "./player.js";
+import { showValue } from "./reconcile.js";
 import { session } from "./session.js";
 
 /** @import { Trace } from "./trace.js" */
@@ -28,10 +29,10 @@ function describe({ viewer, events }, event) {
 function showCursor() {
   const { trace, cursor, playing } = player;
   if (!trace) return;
-  const event = describe(trace, cursor.event), time = seconds(cursor.time, 4);
+  const event = trace.viewer.quoted(describe(trace, cursor.event)), time = seconds(cursor.time, 4);
   byId("play").textContent = playing ? "Pause" : "Play";
-  clock.value = truncated(cursor.time, 4);
-  assign(byId("event"), { title: event, "data-event": trace.number(cursor.event) }).textContent = event;
+  showValue(clock, truncated(cursor.time, 4));
+  fill(assign(byId("event"), { title: event, "data-event": trace.number(cursor.event) }), event);
   if (!playing) announce(`${time}: ${event}`);
 }
 

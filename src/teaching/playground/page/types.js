@@ -24,7 +24,7 @@
 /**
  * @typedef {object} Verdict
  * @property {string} property
- * @property {"holds" | "violated" | "unknown" | "not_exercised"} verdict
+ * @property {"holds" | "violated" | "unknown" | "not_exercised" | "not_applicable"} verdict
  * @property {string} note
  * @property {string} witness
  * @property {{event: number, at: number, node: string | null, says: string}[]} citations
