@@ -15,7 +15,7 @@ import { player } from "./player.js";
 /** @import { Trace } from "./trace.js" */
 /** @import { Architecture, Component, Pair } from "./types.js" */
 
-const NARROW_WIDTH = 560, NARROW_LETTERS_MAX = 9;
+const NARROW_WIDTH = 560, NARROW_LETTERS_MAX = 9, NARROW_GAP = 14;
 /** The bounds of the diagram's scale. The upper one, and the room for the contents, grow with the page's text. */
 const SCALE = { min: 0.91, max: 1.5 }, CONTENTS_HEIGHT = 150, CONTENTS_WIDTH = 280;
 /** The least scale of the gaps between the report's columns. */
@@ -23,7 +23,7 @@ const GAP_SCALE = 0.5;
 /** Follows `CURVE_SEGMENTS` in src/report/architecture/layout.rs. */
 const CURVE_POINTS = 13;
 /** A frame has a name and a kind above its nodes, and a summary below them. */
-const HEAD = 33, FOOT = 18, PADDING = 4, NODE_GAP = 3;
+const HEAD = 33, FOOT = 18, PADDING = 4, NODE_GAP = 3, LINE = 13;
 const TITLE_LETTER_WIDTH = 8, LETTER_WIDTH = 6.7, SMALL_LETTER_WIDTH = 5.7;
 /** The room for a role beside a node's name. */
 const ROLE_WIDTH = 64;
@@ -96,8 +96,9 @@ function drawWire({ kind, title }, points) {
  * @param {Trace} trace
  * @param {Component} component
  * @param {Point & Size} frame Its point is its top left corner.
+ * @param {string[]} titles The lines of its name.
  */
-function drawFrame({ viewer }, component, { x, y, width, height }) {
+function drawFrame({ viewer }, component, { x, y, width, height }, titles) {
   const { name, kind, is_storage: isStorage } = component, letters = Math.floor((width - PADDING) / SMALL_LETTER_WIDTH);
   const summary = svg("text", { class: "summary", x: width / 2, y: height - FOOT / 2 - 1 });
   summaries.push({ component, element: summary, letters });
@@ -111,8 +112,8 @@ function drawFrame({ viewer }, component, { x, y, width, height }) {
     { class: "component", "data-component": name, transform: `translate(${x} ${y})` },
     svg("title", {}, `${name}: ${kind}`),
     svg("rect", { width, height, rx: isStorage ? 14 : 4 }),
-    line("title", 11, name, TITLE_LETTER_WIDTH),
-    line("kind", 24, kind, SMALL_LETTER_WIDTH),
+    ...titles.map((title, index) => line("title", 11 + LINE * index, title, TITLE_LETTER_WIDTH)),
+    line("kind", 11 + LINE * titles.length, kind, SMALL_LETTER_WIDTH),
     summary,
   );
 }
@@ -128,6 +129,21 @@ function stretchWire(points, at, isTransposed) {
   const first = points[0], last = points[points.length - 1], [start, end] = [first, last].map(at);
   const shares = points.map((point) => point.map((value, axis) => (value - first[axis]) / (last[axis] - first[axis] || 1)));
   return shares.map((share) => (isTransposed ? share.reverse() : share)).map(([x, y]) => ({ x: start.x + x * (end.x - start.x), y: start.y + y * (end.y - start.y) }));
+}
+
+/**
+ * Breaks a name after its underscores, into lines of at most so many letters if it can.
+ * @param {string} name
+ * @param {number} letters
+ */
+function linesOf(name, letters) {
+  const lines = [""];
+  for (const word of name.split(/(?<=_)/)) {
+    const last = lines.length - 1;
+    if (lines[last] && lines[last].length + word.length > letters) lines.push(word);
+    else lines[last] += word;
+  }
+  return lines;
 }
 
 /** @param {Component} component */
@@ -198,13 +214,16 @@ function layOut(trace, area) {
   const isNarrow = area.width < NARROW_WIDTH && widthScale < 1, [across, down] = isNarrow ? [1, 0] : [0, 1];
   // On a phone, a long name and a role take a further line each.
   const hasLongName = (/** @type {Component} */ { nodes }) => nodes.some((node) => trace.name(node).length > NARROW_LETTERS_MAX);
-  const nodeHeight = (/** @type {Component} */ component) => 19 + (isNarrow ? 13 * (Number(isReplicated(component)) + Number(hasLongName(component))) : 0);
-  const heights = components.map((component, index) => HEAD + members[index].length * (nodeHeight(component) + NODE_GAP) + FOOT - 2);
+  const nodeHeight = (/** @type {Component} */ component) => 19 + (isNarrow ? LINE * (Number(isReplicated(component)) + Number(hasLongName(component))) : 0);
+  const share = area.width / new Set(startsOn(across)).size - NARROW_GAP;
+  const titles = components.map(({ name }) => (isNarrow ? linesOf(name, (Math.max(FRAME_WIDTH.min, share) - 2 * PADDING) / TITLE_LETTER_WIDTH) : [name]));
+  const heads = titles.map(({ length }) => HEAD + LINE * (length - 1));
+  const heights = components.map((component, index) => heads[index] + members[index].length * (nodeHeight(component) + NODE_GAP) + FOOT - 2);
   const ys = stretch(startsOn(down), box[down], heights, { total: size[down], scale: [0.6, 0.6] });
   const heightScale = Math.max(SCALE.min, (area.height - CONTENTS_HEIGHT * pageScale()) / ys.length);
   const wanted = isNarrow ? 1 : Math.min(widthScale, area.width < NARROW_WIDTH ? 1 : heightScale, SCALE.max * pageScale()), room = area.width / wanted;
-  const share = room / new Set(startsOn(across)).size;
-  const widths = needed.map((width) => Math.min(FRAME_WIDTH.max, isNarrow ? Math.max(FRAME_WIDTH.min, share - 14) : Math.max(width, share - 120)));
+  const pitch = room / new Set(startsOn(across)).size;
+  const widths = needed.map((width) => Math.min(FRAME_WIDTH.max, isNarrow ? Math.max(FRAME_WIDTH.min, share) : Math.max(width, pitch - 120)));
   const xs = stretch(startsOn(across), box[across], widths, { total: size[across], room, scale: [isNarrow ? 0.3 : GAP_SCALE, 2.4] });
   const scale = Math.min(wanted, area.width / xs.length);
   view.dataset.layout = isNarrow ? "system narrow" : "system";
@@ -216,9 +235,9 @@ function layOut(trace, area) {
     const { corner } = component, { x, y } = at(corner), far = at([corner[0] + box[0], corner[1] + box[1]]);
     const width = far.x - x, height = nodeHeight(component);
     members[index].forEach((node, nth) => {
-      boxes[node] = { x: x + width / 2, y: y + HEAD + nth * (height + NODE_GAP) + height / 2, width: width - 2 * PADDING, height };
+      boxes[node] = { x: x + width / 2, y: y + heads[index] + nth * (height + NODE_GAP) + height / 2, width: width - 2 * PADDING, height };
     });
-    return drawFrame(trace, component, { x, y, width, height: far.y - y });
+    return drawFrame(trace, component, { x, y, width, height: far.y - y }, titles[index]);
   });
   showSummaries();
   const wires = links.map(({ points }) => stretchWire(points, at, isNarrow)), backdrop = svg("g", {}, ...links.map((link, index) => drawWire(link, wires[index])), ...frames);
