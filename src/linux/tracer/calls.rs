@@ -10,6 +10,7 @@
 //! A call that waits is served again from its start whenever its thread wakes, with the same open files.
 
 mod addresses;
+mod arguments;
 mod copies;
 mod descriptors;
 mod direct_io;
@@ -39,11 +40,10 @@ mod writes;
 use super::{
     Disk, Halt,
     control::Held,
-    descriptors::{Descriptor, Kind, OpenFiles, link},
+    descriptors::{Description, Descriptor, Fd, Kind, OpenFiles, link},
     files::Files,
     filter,
     inodes::FileKey,
-    launch::FIRST_HIDDEN,
     machine::{Machine, PendingCall, Surroundings},
     memory::Memory,
     refusals::Refusals,
@@ -59,11 +59,12 @@ use crate::{
         scheduler::{CallClass, Turn, Wait},
     },
 };
+use arguments::Argument;
 use nix::{
     errno::Errno,
     libc::{self, c_long},
 };
-use std::{fs, io, os::fd::RawFd, path::PathBuf, rc::Rc, time::Duration};
+use std::{fs, io, path::PathBuf, rc::Rc, time::Duration};
 
 /// How a call ends.
 enum Reply {
@@ -155,8 +156,8 @@ struct Call<'a, 'd> {
 pub(super) fn classify(machine: &mut Machine, thread: Id) -> CallClass {
     use libc::*;
     let tracee = &machine.thread(thread).tracee;
-    let [first, second, third, ..] = tracee.arguments();
-    let only_reads = |flags: u64| flags as c_int & (O_ACCMODE | O_CREAT | O_TRUNC) == 0;
+    let [first, second, third, ..] = tracee.arguments().map(Argument);
+    let only_reads = |flags: Argument| c_int::from(flags) & (O_ACCMODE | O_CREAT | O_TRUNC) == 0;
     match tracee.number() {
         SYS_stat | SYS_lstat | SYS_fstat | SYS_newfstatat | SYS_statx | SYS_access
         | SYS_faccessat | SYS_faccessat2 | SYS_readlink | SYS_readlinkat | SYS_getdents64
@@ -168,7 +169,7 @@ pub(super) fn classify(machine: &mut Machine, thread: Id) -> CallClass {
             CallClass::FileChange
         }
         SYS_write | SYS_writev | SYS_pwrite64 | SYS_pwritev | SYS_pwritev2 => {
-            match describe(machine, thread, first as RawFd).map(|it| it.kind) {
+            match describe(machine, thread, first.into()).map(|it| it.kind) {
                 Some(Kind::File(_)) => CallClass::FileChange,
                 _ => CallClass::Other,
             }
@@ -195,12 +196,12 @@ pub(super) fn may_concern_folder(machine: &mut Machine, thread: Id, files: &File
 pub(super) fn target_of_first_argument(
     tracee: &super::tracees::Tracee,
 ) -> Option<std::path::PathBuf> {
-    fs::read_link(link(tracee.thread, tracee.arguments()[0] as RawFd)).ok()
+    fs::read_link(link(tracee.thread, Argument(tracee.arguments()[0]).into())).ok()
 }
 
 /// Returns what is known of a descriptor, unless the program does not have it.
-fn describe(machine: &mut Machine, thread: Id, descriptor: RawFd) -> Option<&mut Descriptor> {
-    if !(0..*FIRST_HIDDEN).contains(&descriptor) {
+fn describe(machine: &mut Machine, thread: Id, descriptor: Fd) -> Option<&mut Descriptor> {
+    if descriptor.0 < 0 || descriptor.is_hidden() {
         return None;
     }
     let process = machine.kernel.scheduler.process_of(thread);
@@ -326,6 +327,10 @@ impl Call<'_, '_> {
         tracee.run(group, number, arguments)
     }
 
+    fn argument<T: From<Argument>>(&self, index: usize) -> T {
+        Argument(self.arguments[index]).into()
+    }
+
     fn with_argument(&self, index: usize, value: u64) -> Arguments {
         let mut arguments = self.arguments;
         arguments[index] = value;
@@ -370,48 +375,53 @@ impl Call<'_, '_> {
         self.machine.kernel.scheduler.wake_io();
     }
 
-    fn descriptor(&mut self, descriptor: u64) -> Result<&mut Descriptor, Errno> {
-        describe(self.machine, self.thread, descriptor as RawFd).ok_or(Errno::EBADF)
+    fn descriptor(&mut self, descriptor: Fd) -> Result<&mut Descriptor, Errno> {
+        describe(self.machine, self.thread, descriptor).ok_or(Errno::EBADF)
     }
 
-    fn kind(&mut self, descriptor: u64) -> Result<Kind, Errno> {
-        match self.open_files.get(&(descriptor as RawFd)) {
+    fn kind(&mut self, descriptor: Fd) -> Result<Kind, Errno> {
+        match self.open_files.get(&descriptor) {
             Some((kind, _)) => Ok(*kind),
             None => Ok(self.descriptor(descriptor)?.kind),
         }
     }
 
+    fn description(&self, descriptor: Fd) -> io::Result<Description> {
+        Description::of(self.memory.0, descriptor)
+    }
+
     /// Returns the tracer's copy of a descriptor.
-    fn copy_of(&mut self, descriptor: u64) -> Result<Rc<Held>, Failure> {
-        let number = descriptor as RawFd;
-        if let Some((_, copy)) = self.open_files.get(&number) {
+    fn copy_of(&mut self, descriptor: Fd) -> Result<Rc<Held>, Failure> {
+        if let Some((_, copy)) = self.open_files.get(&descriptor) {
             return Ok(Rc::clone(copy));
         }
         if self.descriptor(descriptor)?.copy.is_none() {
             let Machine { control, threads, group, .. } = &mut *self.machine;
             let tracee = &mut threads.get_mut(&self.thread).expect("the thread is alive").tracee;
-            let copy = control.take(tracee, group, number)?.ok_or(Errno::EBADF)?;
+            let copy = control.take(tracee, group, descriptor.0)?.ok_or(Errno::EBADF)?;
             self.descriptor(descriptor)?.copy = Some(Rc::new(copy));
         }
         let Descriptor { kind, copy, .. } = self.descriptor(descriptor)?;
         let (kind, copy) = (*kind, copy.clone().expect("it was just copied"));
-        self.open_files.insert(number, (kind, Rc::clone(&copy)));
+        self.open_files.insert(descriptor, (kind, Rc::clone(&copy)));
         Ok(copy)
     }
 
     /// Returns an open file of the call, if another thread has closed its descriptor meanwhile.
-    fn closed_file(&self, descriptor: u64) -> Option<Rc<Held>> {
-        let number = descriptor as RawFd;
-        let (_, copy) = self.open_files.get(&number).filter(|_| self.pending.has_waited)?;
-        let known =
-            self.machine.processes.get(&self.process).and_then(|it| it.descriptors.get(&number));
+    fn closed_file(&self, descriptor: Fd) -> Option<Rc<Held>> {
+        let (_, copy) = self.open_files.get(&descriptor).filter(|_| self.pending.has_waited)?;
+        let known = self
+            .machine
+            .processes
+            .get(&self.process)
+            .and_then(|it| it.descriptors.get(&descriptor));
         let is_open = known.and_then(|it| it.copy.as_ref()).is_some_and(|it| Rc::ptr_eq(it, copy));
         (!is_open).then(|| Rc::clone(copy))
     }
 
     /// Lets go of the call's open files. Returns whether any has lost its descriptor.
     fn release_open_files(&mut self) -> bool {
-        let has_closed = self.open_files.keys().any(|it| self.closed_file(*it as u64).is_some());
+        let has_closed = self.open_files.keys().any(|it| self.closed_file(*it).is_some());
         self.open_files.clear();
         if has_closed {
             self.machine.may_have_closed = true;
@@ -421,8 +431,8 @@ impl Call<'_, '_> {
     }
 
     /// Returns the real path of a descriptor, or a text such as `pipe:[7]`.
-    fn target(&self, descriptor: u64) -> Result<PathBuf, Errno> {
-        let link = link(self.memory.0, descriptor as RawFd);
+    fn target(&self, descriptor: Fd) -> Result<PathBuf, Errno> {
+        let link = link(self.memory.0, descriptor);
         let shown = fs::read_link(&link).map_err(|_| Errno::EBADF)?;
         if !self.files.folder.has_linked_files() {
             return Ok(shown);

@@ -10,6 +10,7 @@ use super::{
     channels::{Channels, Object},
     control::Held,
     inodes::{Entry, FileKey},
+    launch::FIRST_HIDDEN,
     output::{Output, Stream},
 };
 use crate::base::table::Table;
@@ -30,6 +31,30 @@ use std::{
 
 /// `/dev/random` and `/dev/urandom`.
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
+
+/// The number of a descriptor in a program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Fd(pub(super) RawFd);
+
+impl Fd {
+    /// It stands for the current folder.
+    pub(super) const HERE: Self = Self(libc::AT_FDCWD);
+
+    /// Returns the descriptor that a call has opened, unless it has failed.
+    pub(super) fn of_result(result: i64) -> Option<Self> {
+        RawFd::try_from(result).ok().filter(|number| 0 <= *number).map(Self)
+    }
+
+    /// Returns it as the argument of a call that the tracer runs.
+    pub(super) fn argument(self) -> u64 {
+        self.0 as u64
+    }
+
+    /// Returns whether it is one of the tracer's own, which look closed to the program.
+    pub(super) fn is_hidden(self) -> bool {
+        *FIRST_HIDDEN <= self.0
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -53,11 +78,11 @@ pub(super) struct Descriptor {
     pub(super) listing: Option<Rc<[Entry]>>,
 }
 
-pub(super) type Descriptors = Table<RawFd, Descriptor>;
+pub(super) type Descriptors = Table<Fd, Descriptor>;
 
 /// The files that one call uses, by the numbers that they had at its start. As on Linux, a call that waits
 /// keeps them, although another thread closes or reuses a number.
-pub(super) type OpenFiles = Table<RawFd, (Kind, Rc<Held>)>;
+pub(super) type OpenFiles = Table<Fd, (Kind, Rc<Held>)>;
 
 /// The state of an open file description.
 pub(super) struct Description {
@@ -66,7 +91,7 @@ pub(super) struct Description {
 }
 
 /// Returns the link through which the tracer reaches a thread's descriptor.
-pub(super) fn link(thread: Pid, descriptor: RawFd) -> PathBuf {
+pub(super) fn link(thread: Pid, Fd(descriptor): Fd) -> PathBuf {
     format!("/proc/{thread}/fd/{descriptor}").into()
 }
 
@@ -78,7 +103,7 @@ impl Descriptor {
     /// Returns `None` if the descriptor is not open.
     pub(super) fn identify(
         thread: Pid,
-        descriptor: RawFd,
+        descriptor: Fd,
         output: &Output,
         channels: &Channels,
     ) -> Option<Self> {
@@ -105,7 +130,7 @@ impl Descriptor {
 }
 
 impl Description {
-    pub(super) fn of(thread: Pid, descriptor: RawFd) -> io::Result<Self> {
+    pub(super) fn of(thread: Pid, Fd(descriptor): Fd) -> io::Result<Self> {
         let mut bytes = [0; 128];
         let length = File::open(format!("/proc/{thread}/fdinfo/{descriptor}"))?.read(&mut bytes)?;
         let text = String::from_utf8_lossy(&bytes[..length]);

@@ -17,7 +17,7 @@ use super::{
     alarm::{Alarm, Ringing},
     channels::{Channels, Object},
     control::{Control, Held},
-    descriptors::{Descriptors, OpenFiles},
+    descriptors::{Descriptors, Fd, OpenFiles},
     files::Files,
     filter,
     inodes::FileKey,
@@ -90,7 +90,7 @@ pub(super) struct PendingCall {
     /// The bytes that it has transferred before it has waited.
     pub(super) transferred: usize,
     /// The descriptor of a named pipe that waits for its writer.
-    pub(super) opened: Option<u64>,
+    pub(super) opened: Option<Fd>,
     /// The child of a `vfork`.
     pub(super) child: Option<Id>,
     /// Whether it is a file call that was stalled or held, and whose host has not yet reported that.

@@ -14,6 +14,7 @@ use std::{
     ffi::{OsStr, OsString},
     fs,
     io::{self, IoSlice, IoSliceMut},
+    marker::PhantomData,
     ops::Range,
     os::unix::ffi::{OsStrExt as _, OsStringExt as _},
     path::PathBuf,
@@ -29,22 +30,61 @@ const PATH_CHUNK_BYTES: u64 = 256;
 #[derive(Clone, Copy)]
 pub(super) struct Memory(pub(super) Pid);
 
-/// The unit of the second field of a time.
-#[derive(Clone, Copy)]
-pub(super) enum Fraction {
-    /// A `timespec`.
-    Nanos,
-    /// A `timeval`.
-    Micros,
+/// The address of a `T` in a program.
+pub(super) struct Pointer<T>(u64, PhantomData<T>);
+
+impl<T> Clone for Pointer<T> {
+    fn clone(&self) -> Self {
+        *self
+    }
 }
 
-impl Fraction {
-    fn nanos(self) -> u64 {
-        match self {
-            Self::Nanos => 1,
-            Self::Micros => 1000,
-        }
+impl<T> Copy for Pointer<T> {}
+
+impl<T> From<Pointer<T>> for u64 {
+    fn from(pointer: Pointer<T>) -> Self {
+        pointer.0
     }
+}
+
+impl<T> Pointer<T> {
+    pub(super) const NULL: Self = Self::to(0);
+
+    pub(super) const fn to(address: u64) -> Self {
+        Self(address, PhantomData)
+    }
+
+    pub(super) fn is_null(self) -> bool {
+        self.0 == 0
+    }
+
+    /// Returns the pointer to what is `offset` bytes further on.
+    pub(super) fn field<F>(self, offset: usize) -> Pointer<F> {
+        Pointer::to(self.0.saturating_add(offset as u64))
+    }
+}
+
+impl<T> Pointer<[T; 2]> {
+    pub(super) fn elements(self) -> [Pointer<T>; 2] {
+        [self.field(0), self.field(size_of::<T>())]
+    }
+}
+
+/// A structure of two words: the seconds of a time, and their fraction.
+pub(super) trait Time {
+    const NANOS_PER_UNIT: u64;
+
+    fn bytes(time: Duration) -> Vec<u8> {
+        bytes_of(&[time.as_secs(), u64::from(time.subsec_nanos()) / Self::NANOS_PER_UNIT])
+    }
+}
+
+impl Time for libc::timespec {
+    const NANOS_PER_UNIT: u64 = 1;
+}
+
+impl Time for libc::timeval {
+    const NANOS_PER_UNIT: u64 = 1000;
 }
 
 /// The memory from which a call reads, or into which it writes.
@@ -52,8 +92,8 @@ impl Fraction {
 pub(super) struct Buffers(pub(super) Vec<RemoteIoVec>);
 
 impl Buffers {
-    pub(super) fn one(address: u64, length: u64) -> Self {
-        Self(vec![RemoteIoVec { base: address as usize, len: length as usize }])
+    pub(super) fn one(address: impl Into<u64>, length: u64) -> Self {
+        Self(vec![RemoteIoVec { base: address.into() as usize, len: length as usize }])
     }
 
     pub(super) fn length(&self) -> usize {
@@ -75,7 +115,7 @@ impl Buffers {
 }
 
 impl Memory {
-    pub(super) fn read(self, address: u64, length: usize) -> Result<Vec<u8>, Errno> {
+    pub(super) fn read(self, address: impl Into<u64>, length: usize) -> Result<Vec<u8>, Errno> {
         self.gather(&Buffers::one(address, length as u64))
     }
 
@@ -88,20 +128,24 @@ impl Memory {
         if count < bytes.len() { Err(Errno::EFAULT) } else { Ok(bytes) }
     }
 
-    pub(super) fn read_words(self, address: u64, count: usize) -> Result<Vec<u64>, Errno> {
+    pub(super) fn read_words(
+        self,
+        address: impl Into<u64>,
+        count: usize,
+    ) -> Result<Vec<u64>, Errno> {
         Ok(words_of(&self.read(address, count * size_of::<u64>())?))
     }
 
-    pub(super) fn read_word(self, address: u64) -> Result<u64, Errno> {
+    pub(super) fn read_word(self, address: impl Into<u64>) -> Result<u64, Errno> {
         Ok(self.read_words(address, 1)?[0])
     }
 
-    pub(super) fn read_u32(self, address: u64) -> Result<u32, Errno> {
+    pub(super) fn read_u32(self, address: impl Into<u64>) -> Result<u32, Errno> {
         Ok(u32_at(&self.read(address, size_of::<u32>())?, 0))
     }
 
     /// Reads an array of `iovec`.
-    pub(super) fn read_buffers(self, array: u64, count: u64) -> Result<Buffers, Errno> {
+    pub(super) fn read_buffers(self, array: impl Into<u64>, count: u64) -> Result<Buffers, Errno> {
         if count > libc::UIO_MAXIOV as u64 {
             return Err(Errno::EINVAL);
         }
@@ -127,9 +171,9 @@ impl Memory {
         Err(Errno::ENAMETOOLONG)
     }
 
-    pub(super) fn read_time(self, address: u64, fraction: Fraction) -> Result<Duration, Errno> {
-        let words = self.read_words(address, 2)?;
-        let nanos = words[1].saturating_mul(fraction.nanos());
+    pub(super) fn read_time<T: Time>(self, time: Pointer<T>) -> Result<Duration, Errno> {
+        let words = self.read_words(time, 2)?;
+        let nanos = words[1].saturating_mul(T::NANOS_PER_UNIT);
         if words[0].cast_signed() < 0 || Duration::from_nanos(nanos).as_secs() > 0 {
             return Err(Errno::EINVAL);
         }
@@ -137,21 +181,23 @@ impl Memory {
     }
 
     /// Reads a time that a null pointer leaves unlimited.
-    pub(super) fn read_timeout(
-        self,
-        address: u64,
-        fraction: Fraction,
-    ) -> Result<Option<Duration>, Errno> {
-        if address == 0 { Ok(None) } else { self.read_time(address, fraction).map(Some) }
+    pub(super) fn read_timeout<T: Time>(self, time: Pointer<T>) -> Result<Option<Duration>, Errno> {
+        if time.is_null() { Ok(None) } else { self.read_time(time).map(Some) }
     }
 
-    pub(super) fn write(self, address: u64, bytes: &[u8]) -> Result<(), Errno> {
+    pub(super) fn write(self, address: impl Into<u64>, bytes: &[u8]) -> Result<(), Errno> {
         self.scatter(&Buffers::one(address, bytes.len() as u64), bytes)
     }
 
+    /// Writes the bytes of a `T`.
+    pub(super) fn write_result<T>(self, result: Pointer<T>, bytes: &[u8]) -> Result<(), Errno> {
+        assert_eq!(bytes.len(), size_of::<T>(), "a result has the size of its type");
+        self.write(result, bytes)
+    }
+
     /// Writes a result that the caller declines with a null pointer.
-    pub(super) fn write_if_asked(self, address: u64, bytes: &[u8]) -> Result<(), Errno> {
-        if address == 0 { Ok(()) } else { self.write(address, bytes) }
+    pub(super) fn write_if_asked<T>(self, result: Pointer<T>, bytes: &[u8]) -> Result<(), Errno> {
+        if result.is_null() { Ok(()) } else { self.write_result(result, bytes) }
     }
 
     pub(super) fn scatter(self, buffers: &Buffers, bytes: &[u8]) -> Result<(), Errno> {
@@ -162,11 +208,11 @@ impl Memory {
         if count < bytes.len() { Err(Errno::EFAULT) } else { Ok(()) }
     }
 
-    pub(super) fn write_words(self, address: u64, words: &[u64]) -> Result<(), Errno> {
+    pub(super) fn write_words(self, address: impl Into<u64>, words: &[u64]) -> Result<(), Errno> {
         self.write(address, &bytes_of(words))
     }
 
-    pub(super) fn write_u32(self, address: u64, value: u32) -> Result<(), Errno> {
+    pub(super) fn write_u32(self, address: impl Into<u64>, value: u32) -> Result<(), Errno> {
         self.write(address, &value.to_ne_bytes())
     }
 
@@ -197,10 +243,6 @@ pub(super) fn bytes_of(words: &[u64]) -> Vec<u8> {
 /// Returns 0 beyond the end of the bytes.
 pub(super) fn u32_at(bytes: &[u8], offset: usize) -> u32 {
     bytes.get(offset..).and_then(<[u8]>::first_chunk).map_or(0, |word| u32::from_ne_bytes(*word))
-}
-
-pub(super) fn time_bytes(time: Duration, fraction: Fraction) -> Vec<u8> {
-    bytes_of(&[time.as_secs(), u64::from(time.subsec_nanos()) / fraction.nanos()])
 }
 
 /// A line of `/proc/TID/maps`.

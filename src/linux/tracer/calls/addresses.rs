@@ -4,7 +4,7 @@
 //!   sockaddr_in · sockaddr_in6 · sockaddr_un ◀──▶ the kernel's `Address`
 //! ```
 
-use super::prelude::*;
+use super::{arguments::ResultBuffer, prelude::*};
 use crate::linux::kernel::sockets::{
     Family,
     address::{Address, UnixName},
@@ -73,7 +73,7 @@ impl Call<'_, '_> {
     pub(super) fn read_address(
         &mut self,
         family: Family,
-        address: u64,
+        address: Pointer<libc::sockaddr>,
         length: u32,
     ) -> Result<Address, Failure> {
         if !(AFTER_FAMILY..=size_of::<libc::sockaddr_storage>()).contains(&(length as usize)) {
@@ -109,10 +109,10 @@ impl Call<'_, '_> {
     /// Writes as much of a result as fits into a buffer, and its whole length to the buffer's length.
     pub(super) fn write_sized(
         &self,
-        (buffer, length): (u64, u64),
+        ResultBuffer { bytes: buffer, length }: ResultBuffer,
         bytes: &[u8],
     ) -> Result<(), Errno> {
-        if buffer == 0 {
+        if buffer.is_null() {
             return Ok(());
         }
         let room = self.memory.read_u32(length)? as usize;

@@ -22,14 +22,14 @@ const PART_BYTES: usize = 1 << 20;
 /// The source or the target, as a call names it.
 #[derive(Clone, Copy)]
 pub(super) struct CopyArgument {
-    pub(super) descriptor: u64,
-    /// The address of its offset, or 0 for the position of a file.
-    pub(super) offset: u64,
+    pub(super) descriptor: Fd,
+    /// Null for the position of a file.
+    pub(super) offset: Pointer<libc::off_t>,
 }
 
 struct End {
-    descriptor: u64,
-    offset: u64,
+    descriptor: Fd,
+    offset: Pointer<libc::off_t>,
     kind: Kind,
     copy: Rc<Held>,
 }
@@ -57,7 +57,7 @@ impl Call<'_, '_> {
     pub(super) fn copy(
         &mut self,
         [from, to]: [CopyArgument; 2],
-        length: u64,
+        length: usize,
         flags: u32,
     ) -> Served {
         let kinds = (self.kind(from.descriptor)?, self.kind(to.descriptor)?);
@@ -81,7 +81,7 @@ impl Call<'_, '_> {
         let [source, target] = [self.end_of(from)?, self.end_of(to)?];
         self.check_ends(&source, &target)?;
         let pipes_block = flags & libc::SPLICE_F_NONBLOCK == 0;
-        match self.copy_parts((&source, &target), length as usize, pipes_block) {
+        match self.copy_parts((&source, &target), length, pipes_block) {
             Err(Failure::Error(_)) if 0 < self.pending.transferred => {
                 value(self.pending.transferred)
             }
@@ -106,7 +106,7 @@ impl Call<'_, '_> {
     fn check_ends(&mut self, source: &End, target: &End) -> Result<(), Failure> {
         check_direction(&source.copy, OFlags::WRONLY)?;
         check_direction(&target.copy, OFlags::RDONLY)?;
-        if [source, target].iter().any(|end| end.offset != 0 && !end.is_file()) {
+        if [source, target].iter().any(|end| !end.offset.is_null() && !end.is_file()) {
             return Err(Errno::ESPIPE.into());
         }
         let is_suitable = match self.number {
@@ -258,9 +258,9 @@ impl Call<'_, '_> {
     }
 
     fn offset_of(&self, file: &End) -> Result<u64, Failure> {
-        let offset = match file.offset {
-            0 => seek(&file.copy, SeekFrom::Current(0))?,
-            address => self.memory.read_word(address)?,
+        let offset = match file.offset.is_null() {
+            true => seek(&file.copy, SeekFrom::Current(0))?,
+            false => self.memory.read_word(file.offset)?,
         };
         if offset.cast_signed() < 0 { Err(Errno::EINVAL.into()) } else { Ok(offset) }
     }
@@ -270,9 +270,9 @@ impl Call<'_, '_> {
             return Ok(());
         }
         let offset = self.offset_of(end)? + count as u64;
-        match end.offset {
-            0 => _ = seek(&end.copy, SeekFrom::Start(offset))?,
-            address => self.memory.write_words(address, &[offset])?,
+        match end.offset.is_null() {
+            true => _ = seek(&end.copy, SeekFrom::Start(offset))?,
+            false => self.memory.write_words(end.offset, &[offset])?,
         }
         Ok(())
     }

@@ -6,7 +6,7 @@
 //!
 //! The two descriptors that the tracer has put into every process look closed to the program.
 
-use super::prelude::*;
+use super::{arguments::Argument, prelude::*};
 use crate::linux::tracer::{
     control::Held,
     descriptors::Descriptor,
@@ -17,11 +17,7 @@ use crate::linux::tracer::{
 };
 use nix::unistd::Pid;
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
-use std::{
-    mem::offset_of,
-    os::fd::{AsFd as _, RawFd},
-    rc::Rc,
-};
+use std::{mem::offset_of, ops::RangeInclusive, os::fd::AsFd as _, rc::Rc};
 
 /// A hint about the lifetime of data, which a disk may ignore.
 const F_SET_RW_HINT: c_int = 1036;
@@ -41,7 +37,7 @@ impl Call<'_, '_> {
         object: Object,
         end: Held,
         flags: c_int,
-    ) -> Result<u64, Failure> {
+    ) -> Result<Fd, Failure> {
         if flags & libc::O_NONBLOCK != 0 {
             fcntl_setfl(&end, OFlags::NONBLOCK)?;
         }
@@ -51,37 +47,49 @@ impl Call<'_, '_> {
         let descriptor =
             Descriptor { copy: Some(Rc::new(end)), ..Descriptor::new(Kind::Channel(object)) };
         self.machine.process(self.process).descriptors.insert(number, descriptor);
-        Ok(number as u64)
+        Ok(number)
     }
 
     /// Returns `None` if the process has too many descriptors.
-    fn give(&mut self, file: &Held, closes_on_exec: bool) -> Result<Option<RawFd>, Failure> {
+    fn give(&mut self, file: &Held, closes_on_exec: bool) -> Result<Option<Fd>, Failure> {
         let Machine { control, threads, group, .. } = &mut *self.machine;
         let tracee = &mut threads.get_mut(&self.thread).expect("the thread is alive").tracee;
-        Ok(control.give(tracee, group, file.as_fd(), closes_on_exec)?)
+        Ok(control.give(tracee, group, file.as_fd(), closes_on_exec)?.map(Fd))
     }
 
     /// Runs the call on the open file that its first argument has named at its start.
     pub(super) fn run_on_open_file(&mut self, mut arguments: Arguments) -> Result<i64, Failure> {
-        let Some(file) = self.closed_file(arguments[0]) else {
+        let Some(file) = self.closed_file(self.argument(0)) else {
             return Ok(self.run_changed(arguments)?);
         };
-        arguments[0] = self.give(&file, true)?.ok_or(Errno::EMFILE)? as u64;
+        arguments[0] = self.give(&file, true)?.ok_or(Errno::EMFILE)?.argument();
         let result = self.run_changed(arguments)?;
         self.run_other(libc::SYS_close, [arguments[0], 0, 0, 0, 0, 0])?;
         Ok(result)
     }
 
-    /// Leaves such a call to Linux.
+    pub(super) fn run_fcntl(
+        &mut self,
+        descriptor: Fd,
+        command: c_int,
+        argument: u64,
+    ) -> Result<i64, Failure> {
+        Ok(self.run_other(
+            libc::SYS_fcntl,
+            [descriptor.argument(), command as u64, argument, 0, 0, 0],
+        )?)
+    }
+
+    /// Leaves a call to Linux, on the open file that its first argument has named at its start.
     pub(super) fn pass_on_open_file(&mut self) -> Served {
-        match self.closed_file(self.arguments[0]) {
+        match self.closed_file(self.argument(0)) {
             None => Ok(Reply::Pass),
             Some(_) => value(self.run_on_open_file(self.arguments)?),
         }
     }
 
     /// Opens a timer or a signal file, which is never writable.
-    pub(super) fn open_event_file(&mut self, object: Object, flags: c_int) -> Result<u64, Failure> {
+    pub(super) fn open_event_file(&mut self, object: Object, flags: c_int) -> Result<Fd, Failure> {
         let end = self.machine.channels.create(object)?;
         self.machine.show_input(object, false, Some(end.as_fd()));
         self.install(object, end, flags)
@@ -93,20 +101,20 @@ impl Call<'_, '_> {
     }
 
     /// Drops what is known of descriptors that Linux is about to close.
-    pub(super) fn forget(&mut self, first: RawFd, last: RawFd) {
+    pub(super) fn forget(&mut self, closed: RangeInclusive<Fd>) {
         let descriptors = &mut self.machine.process(self.process).descriptors;
-        descriptors.retain(|number, _| !(first..=last).contains(number));
-        self.open_files.retain(|number, _| !(first..=last).contains(number));
+        descriptors.retain(|number, _| !closed.contains(number));
+        self.open_files.retain(|number, _| !closed.contains(number));
         self.machine.may_have_closed = true;
         self.wake_io();
     }
 
     /// Serves a call that closes a descriptor, or replaces it.
-    pub(super) fn close(&mut self, descriptor: u64) -> Served {
-        if [descriptor, self.arguments[0]].iter().any(|it| *FIRST_HIDDEN <= *it as RawFd) {
+    pub(super) fn close(&mut self, descriptor: Fd) -> Served {
+        if [descriptor, self.argument(0)].into_iter().any(Fd::is_hidden) {
             return Err(Errno::EBADF.into());
         }
-        self.forget(descriptor as RawFd, descriptor as RawFd);
+        self.forget(descriptor..=descriptor);
         Ok(Reply::Pass)
     }
 
@@ -119,24 +127,24 @@ impl Call<'_, '_> {
             return DONE;
         }
         if flags & libc::CLOSE_RANGE_CLOEXEC == 0 {
-            self.forget(first as RawFd, last as RawFd);
+            self.forget(Fd(first.cast_signed())..=Fd(last.cast_signed()));
         }
         value(self.run_changed(self.with_argument(1, last.into()))?)
     }
 
     pub(super) fn control_descriptor(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         command: c_int,
-        argument: u64,
+        argument: Argument,
     ) -> Served {
-        if *FIRST_HIDDEN <= descriptor as RawFd {
+        if descriptor.is_hidden() {
             return Err(Errno::EBADF.into());
         }
         match command {
             libc::F_SETLKW => self.wait_for_lock(libc::F_SETLK),
             libc::F_OFD_SETLKW => self.wait_for_lock(libc::F_OFD_SETLK),
-            libc::F_GETLK | libc::F_OFD_GETLK => self.find_lock(argument),
+            libc::F_GETLK | libc::F_OFD_GETLK => self.find_lock(argument.into()),
             libc::F_SETLK | libc::F_OFD_SETLK => {
                 self.wake_io();
                 Ok(Reply::Pass)
@@ -170,9 +178,9 @@ impl Call<'_, '_> {
     }
 
     /// Gives the holder of a lock its virtual id.
-    fn find_lock(&mut self, lock: u64) -> Served {
+    fn find_lock(&mut self, lock: Pointer<libc::flock>) -> Served {
         let result = self.run()?;
-        let holder = lock.saturating_add(offset_of!(libc::flock, l_pid) as u64);
+        let holder = lock.field::<libc::pid_t>(offset_of!(libc::flock, l_pid));
         let kind = self.memory.read_u32(lock)? as i16;
         let real = self.memory.read_u32(holder)?.cast_signed();
         if result == 0 && c_int::from(kind) != libc::F_UNLCK && real > 0 {
@@ -184,9 +192,9 @@ impl Call<'_, '_> {
 
     pub(super) fn control_device(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         request: u32,
-        argument: u64,
+        argument: Pointer<u8>,
     ) -> Served {
         let kind = self.kind(descriptor)?;
         if let Some(socket) = self.carried_socket(kind) {

@@ -8,7 +8,6 @@
 
 use super::{prelude::*, transfers::Transfer};
 use crate::linux::tracer::descriptors::Description;
-use std::os::fd::RawFd;
 
 const SECTOR_BYTES: u64 = 512;
 
@@ -31,7 +30,7 @@ impl Call<'_, '_> {
     }
 
     /// Reading a descriptor's flags is slow, so that happens only once the boot has used `O_DIRECT`.
-    pub(super) fn check_alignment_of_read(&mut self, descriptor: u64) -> Result<(), Failure> {
+    pub(super) fn check_alignment_of_read(&mut self, descriptor: Fd) -> Result<(), Failure> {
         if !self.machine.uses_direct_io {
             return Ok(());
         }
@@ -39,7 +38,7 @@ impl Call<'_, '_> {
             return Ok(());
         };
         let read = self.transfer()?;
-        let Description { position, flags } = Description::of(self.memory.0, descriptor as RawFd)?;
+        let Description { position, flags } = self.description(descriptor)?;
         let offset = read.offset.unwrap_or(position);
         // Linux checks nothing at the end of the file.
         if offset < length {

@@ -14,39 +14,43 @@ use crate::linux::{
 };
 
 impl Call<'_, '_> {
-    pub(super) fn futex(&mut self) -> Served {
-        let [address, operation, count, _, _, last] = self.arguments;
-        if !address.is_multiple_of(4) {
+    pub(super) fn futex(&mut self, word: Pointer<u32>, operation: c_int, operand: u32) -> Served {
+        // The bits of a wait or a wake, or the value that a requeue expects.
+        let last: u32 = self.argument(5);
+        if !u64::from(word).is_multiple_of(4) {
             return Err(Errno::EINVAL.into());
         }
-        match operation as c_int & libc::FUTEX_CMD_MASK {
-            libc::FUTEX_WAIT => self.wait_on_futex(ANY_BIT, None),
-            libc::FUTEX_WAIT_BITSET => self.wait_on_futex(last as u32, Some(self.futex_clock())),
-            libc::FUTEX_WAKE => value(self.wake_futex(address, count as i32, ANY_BIT)?),
-            libc::FUTEX_WAKE_BITSET => {
-                value(self.wake_futex(address, count as i32, last as u32)?)
+        match operation & libc::FUTEX_CMD_MASK {
+            libc::FUTEX_WAIT => self.wait_on_futex(word, operand, ANY_BIT, None),
+            libc::FUTEX_WAIT_BITSET => {
+                self.wait_on_futex(word, operand, last, Some(self.futex_clock()))
             }
-            libc::FUTEX_CMP_REQUEUE if self.memory.read_u32(address)? != last as u32 => {
+            libc::FUTEX_WAKE => value(self.wake_futex(word, operand.cast_signed(), ANY_BIT)?),
+            libc::FUTEX_WAKE_BITSET => value(self.wake_futex(word, operand.cast_signed(), last)?),
+            libc::FUTEX_CMP_REQUEUE if self.memory.read_u32(word)? != last => {
                 Err(Errno::EAGAIN.into())
             }
-            libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => self.requeue(),
-            libc::FUTEX_LOCK_PI => self.lock_futex(Some(ClockKind::TimeOfDay)),
-            libc::FUTEX_LOCK_PI2 => self.lock_futex(Some(self.futex_clock())),
-            libc::FUTEX_TRYLOCK_PI => self.lock_futex(None),
-            libc::FUTEX_UNLOCK_PI => self.unlock_futex(),
+            libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
+                self.requeue((word, operand), (self.argument(4), self.argument(3)))
+            }
+            libc::FUTEX_LOCK_PI => self.lock_futex(word, Some(ClockKind::TimeOfDay)),
+            libc::FUTEX_LOCK_PI2 => self.lock_futex(word, Some(self.futex_clock())),
+            libc::FUTEX_TRYLOCK_PI => self.lock_futex(word, None),
+            libc::FUTEX_UNLOCK_PI => self.unlock_futex(word),
             other => self.refuse(format!("the operation {other} of `futex`"), Errno::ENOSYS),
         }
     }
 
     fn futex_clock(&self) -> ClockKind {
-        match self.arguments[1] as c_int & libc::FUTEX_CLOCK_REALTIME {
+        match self.argument::<c_int>(1) & libc::FUTEX_CLOCK_REALTIME {
             0 => ClockKind::Monotonic,
             _ => ClockKind::TimeOfDay,
         }
     }
 
-    fn futex_key(&self, address: u64) -> Result<Key, Failure> {
-        if self.arguments[1] as c_int & libc::FUTEX_PRIVATE_FLAG != 0 {
+    fn futex_key(&self, word: Pointer<u32>) -> Result<Key, Failure> {
+        let address = word.into();
+        if self.argument::<c_int>(1) & libc::FUTEX_PRIVATE_FLAG != 0 {
             return Ok(Key::Private { process: self.process, address });
         }
         Ok(shared_futex_key(self.process, self.memory, address)?)
@@ -57,16 +61,21 @@ impl Call<'_, '_> {
         if self.pending.has_waited {
             return Ok(None);
         }
-        let time = self.memory.read_timeout(self.arguments[3], Fraction::Nanos)?;
+        let time = self.memory.read_timeout::<libc::timespec>(self.argument(3))?;
         let kernel = &mut self.machine.kernel;
         Ok(time.map(|time| clock.map_or(time, |it| kernel.wait_until(self.thread, it, time))))
     }
 
-    fn wait_on_futex(&mut self, bits: u32, clock: Option<ClockKind>) -> Served {
-        let [address, _, expected, ..] = self.arguments;
+    fn wait_on_futex(
+        &mut self,
+        address: Pointer<u32>,
+        expected: u32,
+        bits: u32,
+        clock: Option<ClockKind>,
+    ) -> Served {
         let timeout = self.futex_timeout(clock)?;
         if !self.pending.has_waited {
-            if self.memory.read_u32(address)? != expected as u32 {
+            if self.memory.read_u32(address)? != expected {
                 return Err(Errno::EAGAIN.into());
             }
             let key = self.futex_key(address)?;
@@ -79,7 +88,12 @@ impl Call<'_, '_> {
     }
 
     /// Linux wakes one thread even for a count of zero.
-    fn wake_futex(&mut self, address: u64, count: i32, bits: u32) -> Result<usize, Failure> {
+    fn wake_futex(
+        &mut self,
+        address: Pointer<u32>,
+        count: i32,
+        bits: u32,
+    ) -> Result<usize, Failure> {
         if self.machine.kernel.futexes.is_empty() {
             return Ok(0);
         }
@@ -87,18 +101,20 @@ impl Call<'_, '_> {
         Ok(self.machine.kernel.wake_futex(key, count.max(1) as usize, bits))
     }
 
-    fn requeue(&mut self) -> Served {
-        let [address, _, wake_count, move_count, other, _] = self.arguments;
+    fn requeue(
+        &mut self,
+        (address, wake_count): (Pointer<u32>, u32),
+        (other, move_count): (Pointer<u32>, u32),
+    ) -> Served {
         let from = self.futex_key(address)?;
         let to = self.futex_key(other)?;
         let kernel = &mut self.machine.kernel;
-        let woken = kernel.wake_futex(from, wake_count as u32 as usize, ANY_BIT);
-        value(woken + kernel.futexes.requeue(from, to, move_count as u32 as usize))
+        let woken = kernel.wake_futex(from, wake_count as usize, ANY_BIT);
+        value(woken + kernel.futexes.requeue(from, to, move_count as usize))
     }
 
     /// Takes a futex with priority inheritance. Without a clock, it does not wait.
-    fn lock_futex(&mut self, clock: Option<ClockKind>) -> Served {
-        let address = self.arguments[0];
+    fn lock_futex(&mut self, address: Pointer<u32>, clock: Option<ClockKind>) -> Served {
         let own_id = self.thread.0.cast_unsigned();
         let word = self.memory.read_u32(address)?;
         let owner = word & libc::FUTEX_TID_MASK;
@@ -126,8 +142,7 @@ impl Call<'_, '_> {
         }
     }
 
-    fn unlock_futex(&mut self) -> Served {
-        let address = self.arguments[0];
+    fn unlock_futex(&mut self, address: Pointer<u32>) -> Served {
         if self.memory.read_u32(address)? & libc::FUTEX_TID_MASK != self.thread.0.cast_unsigned() {
             return Err(Errno::EPERM.into());
         }

@@ -55,7 +55,8 @@ impl Call<'_, '_> {
         value(id)
     }
 
-    pub(super) fn attach_segment(&mut self, id: usize, address: u64, flags: c_int) -> Served {
+    pub(super) fn attach_segment(&mut self, id: u32, address: Pointer<u8>, flags: c_int) -> Served {
+        let id = id as usize;
         let size = self.machine.kernel.segments.find(id)?.size;
         self.memory
             .write(SCRATCH.start, &[self.segment_path(id).as_os_str().as_bytes(), &[0]].concat())?;
@@ -65,8 +66,9 @@ impl Call<'_, '_> {
 
         let protection =
             if flags & libc::SHM_RDONLY == 0 { READ_WRITE } else { libc::PROT_READ as u64 };
-        let placement = if address == 0 { 0 } else { libc::MAP_FIXED_NOREPLACE };
-        let arguments = [address, size, protection, (libc::MAP_SHARED | placement) as u64, file, 0];
+        let placement = if address.is_null() { 0 } else { libc::MAP_FIXED_NOREPLACE };
+        let arguments =
+            [address.into(), size, protection, (libc::MAP_SHARED | placement) as u64, file, 0];
         let result = self.run_other(libc::SYS_mmap, arguments)?;
         self.run_other(libc::SYS_close, [file, 0, 0, 0, 0, 0])?;
         if let Ok(address) = u64::try_from(result) {
@@ -75,12 +77,19 @@ impl Call<'_, '_> {
         value(result)
     }
 
-    pub(super) fn detach_segment(&mut self, address: u64) -> Served {
+    pub(super) fn detach_segment(&mut self, address: Pointer<u8>) -> Served {
+        let address = address.into();
         let size = self.machine.kernel.segments.detach(self.process, address)?;
         value(self.run_other(libc::SYS_munmap, [address, size, 0, 0, 0, 0])?)
     }
 
-    pub(super) fn control_segment(&mut self, id: usize, command: c_int, buffer: u64) -> Served {
+    pub(super) fn control_segment(
+        &mut self,
+        id: u32,
+        command: c_int,
+        buffer: Pointer<libc::shmid_ds>,
+    ) -> Served {
+        let id = id as usize;
         let (user, group) = self.owner();
         let segments = &mut self.machine.kernel.segments;
         match command {
@@ -97,7 +106,7 @@ impl Call<'_, '_> {
                     shm_segsz: segment.size as usize,
                     shm_nattch: segments.attachment_count(id) as u64,
                 });
-                self.memory.write(buffer, &status)?;
+                self.memory.write_result(buffer, &status)?;
             }
             _ => return self.refuse(format!("the command {command} of `shmctl`"), Errno::EINVAL),
         }

@@ -186,16 +186,20 @@ impl Call<'_, '_> {
     }
 
     /// Returns `None` unless the request asks about an interface.
-    pub(super) fn describe_interface(&mut self, request: u32, argument: u64) -> Option<Served> {
+    pub(super) fn describe_interface(
+        &mut self,
+        request: u32,
+        argument: Pointer<u8>,
+    ) -> Option<Served> {
         let request = u64::from(request);
         if request == libc::SIOCGIFCONF {
-            return Some(self.list_interfaces(argument));
+            return Some(self.list_interfaces(argument.field(0)));
         }
         self.interfaces()[0].answer(request)?;
         Some(self.answer_interface_request(request, argument))
     }
 
-    fn answer_interface_request(&mut self, request: u64, argument: u64) -> Served {
+    fn answer_interface_request(&mut self, request: u64, argument: Pointer<u8>) -> Served {
         let bytes = self.memory.read(argument, REQUEST_BYTES)?;
         let is_meant = |interface: &&Interface| match request {
             libc::SIOCGIFNAME => interface.index == u32_at(&bytes, libc::IFNAMSIZ),
@@ -207,15 +211,15 @@ impl Call<'_, '_> {
         DONE
     }
 
-    /// `list` points to an `ifconf`: a length, and a buffer that may be null.
-    fn list_interfaces(&mut self, list: u64) -> Served {
+    /// `list` has a length, and a buffer that may be null.
+    fn list_interfaces(&mut self, list: Pointer<libc::ifconf>) -> Served {
         let mut bytes: Vec<u8> = self
             .interfaces()
             .iter()
             .filter_map(|it| it.answer(libc::SIOCGIFADDR))
             .flatten()
             .collect();
-        let buffer = self.memory.read_word(list.saturating_add(8))?;
+        let buffer = self.memory.read_word(list.field::<u64>(8))?;
         if buffer != 0 {
             bytes.truncate(self.memory.read_u32(list)? as usize / REQUEST_BYTES * REQUEST_BYTES);
             self.memory.write(buffer, &bytes)?;

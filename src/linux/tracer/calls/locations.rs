@@ -33,7 +33,7 @@ const OPEN_FILE_LINKS: [&str; 6] = ["cwd", "root", "exe", "stdin", "stdout", "st
 #[derive(Clone, Copy)]
 pub(super) struct PathArgument {
     /// The descriptor at which a relative path starts.
-    pub(super) base: u64,
+    pub(super) base: Fd,
     pub(super) index: usize,
 }
 
@@ -166,27 +166,27 @@ impl Walk {
 impl Call<'_, '_> {
     /// Returns whether a path is null or empty, so that the call means its descriptor.
     pub(super) fn is_empty(&self, path: PathArgument) -> Result<bool, Errno> {
-        let address = self.arguments[path.index];
-        Ok(address == 0 || self.memory.read(address, 1)? == [0])
+        let address: Pointer<u8> = self.argument(path.index);
+        Ok(address.is_null() || self.memory.read(address, 1)? == [0])
     }
 
     /// Returns the link in `/proc` to a descriptor or to the current folder.
-    pub(super) fn base_link(&self, base: u64) -> PathBuf {
-        match base as c_int {
-            libc::AT_FDCWD => format!("/proc/{}/cwd", self.memory.0).into(),
+    pub(super) fn base_link(&self, base: Fd) -> PathBuf {
+        match base {
+            Fd::HERE => format!("/proc/{}/cwd", self.memory.0).into(),
             descriptor => link(self.memory.0, descriptor),
         }
     }
 
     /// Returns the real directory at which a relative path starts.
-    fn base_directory(&self, base: u64) -> Result<PathBuf, Errno> {
+    fn base_directory(&self, base: Fd) -> Result<PathBuf, Errno> {
         let directory = fs::read_link(self.base_link(base)).map_err(|_| Errno::EBADF)?;
         if directory.is_absolute() { Ok(directory) } else { Err(Errno::ENOTDIR) }
     }
 
     /// Makes a path absolute, as if it had no links.
     pub(super) fn absolute(&self, written: &Path) -> Result<PathBuf, Errno> {
-        Ok(normalize(&self.seen(&self.base_directory(HERE)?).join(written)))
+        Ok(normalize(&self.seen(&self.base_directory(Fd::HERE)?).join(written)))
     }
 
     pub(super) fn locate(
@@ -214,7 +214,7 @@ impl Call<'_, '_> {
     /// Fails if a directory on the way does not exist.
     pub(super) fn resolve(
         &mut self,
-        base: u64,
+        base: Fd,
         written: &Path,
         last: LastLink,
     ) -> Result<Location, Failure> {
@@ -244,7 +244,7 @@ impl Call<'_, '_> {
         }
     }
 
-    fn begin_walk(&self, base: u64, written: &Path) -> Result<Walk, Errno> {
+    fn begin_walk(&self, base: Fd, written: &Path) -> Result<Walk, Errno> {
         if written.as_os_str().is_empty() {
             return Err(Errno::ENOENT);
         }

@@ -25,10 +25,7 @@ use std::{
     ffi::OsStr,
     fs::{self, Metadata},
     mem::offset_of,
-    os::{
-        fd::RawFd,
-        unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
-    },
+    os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
     path::{Path, PathBuf},
     rc::Rc,
 };
@@ -77,19 +74,19 @@ impl Call<'_, '_> {
         self.files.paths.is_in_shared_memory(target.as_deref().unwrap_or(real))
     }
 
-    pub(super) fn stat(&mut self, path: PathArgument, flags: c_int, result: u64) -> Served {
+    pub(super) fn stat(&mut self, path: PathArgument, flags: c_int, result: Pointer<u8>) -> Served {
         let (real, metadata) = self.find_path_and_file(path, flags)?;
         self.report(&real, &metadata, result)
     }
 
-    pub(super) fn stat_descriptor(&mut self, descriptor: u64, result: u64) -> Served {
-        let link = link(self.memory.0, descriptor as RawFd);
+    pub(super) fn stat_descriptor(&mut self, descriptor: Fd, result: Pointer<u8>) -> Served {
+        let link = link(self.memory.0, descriptor);
         let metadata = link.metadata().map_err(|_| Errno::EBADF)?;
         self.report(&link, &metadata, result)
     }
 
     /// Writes a `stat`, or a `statx`.
-    fn report(&mut self, real: &Path, metadata: &Metadata, result: u64) -> Served {
+    fn report(&mut self, real: &Path, metadata: &Metadata, result: Pointer<u8>) -> Served {
         let device = if self.is_in_shared_memory(real) { SHARED_MEMORY_DEVICE } else { DEVICE };
         let (user, group) = self.owner();
         let inode = self.files.inodes.number(FileKey::of(metadata));
@@ -138,13 +135,17 @@ impl Call<'_, '_> {
     }
 
     /// Every file system looks like a half-empty ext4, apart from `/proc` and `/dev/shm`.
-    pub(super) fn stat_file_system(&mut self, path: Option<PathArgument>, result: u64) -> Served {
+    pub(super) fn stat_file_system(
+        &mut self,
+        path: Option<PathArgument>,
+        result: Pointer<libc::statfs>,
+    ) -> Served {
         const EXT4: u64 = 0xef53;
         const PROC: u64 = 0x9fa0;
         const TMPFS: u64 = 0x0102_1994;
         let real = match path {
             Some(path) => self.locate(path, LastLink::Followed)?.real,
-            None => link(self.memory.0, self.arguments[0] as RawFd),
+            None => link(self.memory.0, self.argument(0)),
         };
         let supplied = self.files.hidden_path(PROC_PREFIX);
         let target = fs::read_link(&real).unwrap_or_else(|_| real.clone());
@@ -167,7 +168,12 @@ impl Call<'_, '_> {
         DONE
     }
 
-    pub(super) fn read_link(&mut self, path: PathArgument, buffer: u64, room: u64) -> Served {
+    pub(super) fn read_link(
+        &mut self,
+        path: PathArgument,
+        buffer: Pointer<u8>,
+        room: u32,
+    ) -> Served {
         let location = self.look_up(path, LastLink::Unfollowed)?;
         let target = match location.seen.to_str() {
             Some("/proc/self") => self.process.0.to_string().into(),
@@ -177,7 +183,7 @@ impl Call<'_, '_> {
             _ => self.link_target(&location.real)?,
         };
         let bytes = target.as_os_str().as_bytes();
-        let count = bytes.len().min(room as u32 as usize);
+        let count = bytes.len().min(room as usize);
         self.memory.write(buffer, &bytes[..count])?;
         value(count)
     }
@@ -194,11 +200,11 @@ impl Call<'_, '_> {
         }
     }
 
-    pub(super) fn current_folder(&mut self, buffer: u64, room: u64) -> Served {
-        let real = fs::read_link(self.base_link(HERE))?;
+    pub(super) fn current_folder(&mut self, buffer: Pointer<u8>, room: usize) -> Served {
+        let real = fs::read_link(self.base_link(Fd::HERE))?;
         real.metadata().map_err(for_program)?;
         let bytes = [self.seen(&real).as_os_str().as_bytes(), &[0]].concat();
-        if room < bytes.len() as u64 {
+        if room < bytes.len() {
             return Err(Errno::ERANGE.into());
         }
         self.memory.write(buffer, &bytes)?;
@@ -206,7 +212,7 @@ impl Call<'_, '_> {
     }
 
     /// Serves `getdents64` in the order of the names. The descriptor's position counts the entries.
-    pub(super) fn list(&mut self, descriptor: u64, buffer: u64, room: u32) -> Served {
+    pub(super) fn list(&mut self, descriptor: Fd, buffer: Pointer<u8>, room: u32) -> Served {
         let Kind::Directory(key) = self.kind(descriptor)? else {
             return Err(Errno::ENOTDIR.into());
         };
@@ -243,7 +249,7 @@ impl Call<'_, '_> {
         value(records.len())
     }
 
-    fn read_directory(&mut self, descriptor: u64, key: FileKey) -> Result<Rc<[Entry]>, Failure> {
+    fn read_directory(&mut self, descriptor: Fd, key: FileKey) -> Result<Rc<[Entry]>, Failure> {
         let directory = self.target(descriptor)?;
         let mut entries = Vec::new();
         for entry in Dir::read_from(self.copy_of(descriptor)?)? {
@@ -306,7 +312,7 @@ impl Call<'_, '_> {
         DONE
     }
 
-    pub(super) fn change_mode_of_descriptor(&mut self, descriptor: u64, mode: u32) -> Served {
+    pub(super) fn change_mode_of_descriptor(&mut self, descriptor: Fd, mode: u32) -> Served {
         self.kind(descriptor)?;
         let link = self.base_link(descriptor);
         if !self.files.is_protected(&link) {
@@ -314,28 +320,31 @@ impl Call<'_, '_> {
         }
         // The descriptor keeps the machine's file, and its name gets the copy.
         self.files.inodes.set_mode(FileKey::of(&link.metadata()?), mode);
-        let own_link = format!("/proc/thread-self/fd/{}", descriptor as RawFd);
-        let location = self.resolve(HERE, Path::new(&own_link), LastLink::Followed)?;
+        let own_link = format!("/proc/thread-self/fd/{}", descriptor.0);
+        let location = self.resolve(Fd::HERE, Path::new(&own_link), LastLink::Followed)?;
         self.change_mode_at(location, mode)
     }
 
     /// Serves `utime`, `utimes` and `utimensat`. Only the time of the last change is kept.
-    pub(super) fn set_times(&mut self, path: PathArgument, times: u64, mut flags: c_int) -> Served {
-        if self.arguments[path.index] == 0 {
+    pub(super) fn set_times(
+        &mut self,
+        path: PathArgument,
+        times: Pointer<u8>,
+        mut flags: c_int,
+    ) -> Served {
+        if self.argument::<Pointer<u8>>(path.index).is_null() {
             flags |= libc::AT_EMPTY_PATH;
         }
         let key = FileKey::of(&self.find_file(path, flags)?);
         let now = self.time_of_day();
         let time = match self.number {
-            _ if times == 0 => now,
-            libc::SYS_utime => Duration::from_secs(self.memory.read_word(times.saturating_add(8))?),
-            libc::SYS_utimes => {
-                self.memory.read_time(times.saturating_add(16), Fraction::Micros)?
-            }
-            _ => match self.memory.read_word(times.saturating_add(24))?.cast_signed() {
+            _ if times.is_null() => now,
+            libc::SYS_utime => Duration::from_secs(self.memory.read_word(times.field::<u64>(8))?),
+            libc::SYS_utimes => self.memory.read_time(times.field::<libc::timeval>(16))?,
+            _ => match self.memory.read_word(times.field::<u64>(24))?.cast_signed() {
                 libc::UTIME_OMIT => return DONE,
                 libc::UTIME_NOW => now,
-                _ => self.memory.read_time(times.saturating_add(16), Fraction::Nanos)?,
+                _ => self.memory.read_time(times.field::<libc::timespec>(16))?,
             },
         };
         self.files.inodes.note_change(key, time);
@@ -366,7 +375,7 @@ impl Call<'_, '_> {
         value(self.run_change_at(&[&location])?)
     }
 
-    pub(super) fn change_attribute_of_descriptor(&mut self, descriptor: u64) -> Served {
+    pub(super) fn change_attribute_of_descriptor(&mut self, descriptor: Fd) -> Served {
         if self.target(descriptor)?.starts_with(self.files.folder.root())
             || self.files.is_protected(&self.base_link(descriptor))
         {

@@ -18,7 +18,7 @@ use crate::{
 use rustix::event::PollFlags;
 use std::{
     fs,
-    os::{fd::RawFd, unix::fs::FileTypeExt as _},
+    os::unix::fs::FileTypeExt as _,
     path::{Path, PathBuf},
 };
 
@@ -103,19 +103,19 @@ impl Call<'_, '_> {
                 let traced = self.files.folder.traced_file(&location.real);
                 self.files.folder.trace_maps_before_change(self.disk)?;
                 let result = self.run_change_at(&[&location])?;
-                if result >= 0 {
+                if let Some(descriptor) = Fd::of_result(result) {
                     self.files.note_truncation(FileKey::of(&found), self.time_of_day());
                     if let Some((path, 1..)) = traced {
                         self.record(FileCall::SetLength { path, length: 0 })?;
                     }
-                    self.mark_opened(result as u64, FileKey::of(&found))?;
+                    self.mark_opened(descriptor, FileKey::of(&found))?;
                 }
                 value(result)
             }
             Some(found) if self.files.sync_errors.first_mark(FileKey::of(&found)).is_some() => {
                 let result = self.run_at(&[&location])?;
-                if result >= 0 {
-                    self.mark_opened(result as u64, FileKey::of(&found))?;
+                if let Some(descriptor) = Fd::of_result(result) {
+                    self.mark_opened(descriptor, FileKey::of(&found))?;
                 }
                 value(result)
             }
@@ -144,8 +144,8 @@ impl Call<'_, '_> {
             return Err(Errno::ENOTDIR.into());
         }
         let result = self.run_change_at(&[directory])?;
-        if result >= 0 {
-            let key = FileKey::of(&link(self.memory.0, result as RawFd).metadata()?);
+        if let Some(descriptor) = Fd::of_result(result) {
+            let key = FileKey::of(&link(self.memory.0, descriptor).metadata()?);
             self.files.note_creation(key, self.time_of_day());
         }
         value(result)
@@ -188,7 +188,7 @@ impl Call<'_, '_> {
             return self.retry_later(None);
         }
         self.wake_io();
-        let Some(descriptor) = u64::try_from(result).ok().filter(|_| blocks) else {
+        let Some(descriptor) = Fd::of_result(result).filter(|_| blocks) else {
             return value(result);
         };
         // A pipe without a name, as behind `/dev/stdin`, opens at once.
@@ -199,7 +199,7 @@ impl Call<'_, '_> {
         self.finish_opening(descriptor, flags)
     }
 
-    fn await_writer(&mut self, descriptor: u64, flags: c_int) -> Served {
+    fn await_writer(&mut self, descriptor: Fd, flags: c_int) -> Served {
         let copy = self.copy_of(descriptor)?;
         // A read of an empty pipe returns 0 only without a writer.
         if !events_of(&copy, PollFlags::IN)?.is_empty()
@@ -209,16 +209,16 @@ impl Call<'_, '_> {
         }
         let waited = self.retry_later(None);
         if !matches!(waited, Err(Failure::Parked)) {
-            self.forget(descriptor as RawFd, descriptor as RawFd);
-            self.run_other(libc::SYS_close, [descriptor, 0, 0, 0, 0, 0])?;
+            self.forget(descriptor..=descriptor);
+            self.run_other(libc::SYS_close, [descriptor.argument(), 0, 0, 0, 0, 0])?;
         }
         waited
     }
 
     /// Makes the descriptor of a named pipe block, as the program has asked.
-    fn finish_opening(&mut self, descriptor: u64, flags: c_int) -> Served {
-        self.run_other(libc::SYS_fcntl, [descriptor, libc::F_SETFL as u64, flags as u64, 0, 0, 0])?;
-        value(descriptor)
+    fn finish_opening(&mut self, descriptor: Fd, flags: c_int) -> Served {
+        self.run_fcntl(descriptor, libc::F_SETFL, flags as u64)?;
+        value(descriptor.0)
     }
 
     /// Returns the place of an entry that a call creates.

@@ -5,7 +5,7 @@
 //!   getsockopt ──▶ that value, a default, or the socket's state        any other option ──▶ refused
 //! ```
 
-use super::{addresses::family_number, prelude::*};
+use super::{addresses::family_number, arguments::ResultBuffer, prelude::*};
 use crate::linux::{
     kernel::{
         sockets::{
@@ -173,9 +173,9 @@ impl Call<'_, '_> {
 
     pub(super) fn set_option(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         option: SocketOption,
-        address: u64,
+        address: Pointer<u8>,
         length: u32,
     ) -> Served {
         let Some(id) = self.socket(descriptor)? else { return Ok(Reply::Pass) };
@@ -201,9 +201,9 @@ impl Call<'_, '_> {
 
     pub(super) fn get_option(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         option: SocketOption,
-        (buffer, length): (u64, u64),
+        result: ResultBuffer,
     ) -> Served {
         let socket = self.socket(descriptor)?;
         let kind = self.kind(descriptor)?;
@@ -221,15 +221,15 @@ impl Call<'_, '_> {
         } else {
             return Ok(Reply::Pass);
         };
-        let room = self.memory.read_u32(length)? as usize;
-        self.write_sized((buffer, length), &bytes[..room.min(bytes.len())])?;
+        let room = self.memory.read_u32(result.length)? as usize;
+        self.write_sized(result, &bytes[..room.min(bytes.len())])?;
         DONE
     }
 
     /// `socket` is `None` for a pair that the program has created.
     fn peer_process(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         socket: Option<SocketId>,
     ) -> Result<Option<Id>, Failure> {
         let Some(socket) = socket.map(|id| self.machine.kernel.sockets.get(id)) else {

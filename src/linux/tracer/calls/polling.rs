@@ -6,8 +6,12 @@
 //!
 //! So a parked thread's next try needs no stop.
 
-use super::prelude::*;
-use crate::linux::tracer::{channels::NO_WAIT, launch::FIRST_HIDDEN, memory::Field as _};
+use super::{prelude::*, signals::SignalMask};
+use crate::linux::tracer::{
+    channels::NO_WAIT,
+    launch::FIRST_HIDDEN,
+    memory::{Field as _, Time},
+};
 use rustix::{
     buffer::spare_capacity,
     event::{PollFd, PollFlags, epoll, poll},
@@ -26,7 +30,7 @@ pub(super) fn events_of(descriptor: &impl AsFd, wanted: PollFlags) -> Result<Pol
 }
 
 impl Call<'_, '_> {
-    fn events(&mut self, descriptor: u64, wanted: PollFlags) -> Result<PollFlags, Failure> {
+    fn events(&mut self, descriptor: Fd, wanted: PollFlags) -> Result<PollFlags, Failure> {
         match self.copy_of(descriptor) {
             Ok(_) if self.is_unconnected(descriptor)? => {
                 Ok(wanted & PollFlags::OUT | PollFlags::HUP)
@@ -38,7 +42,7 @@ impl Call<'_, '_> {
     }
 
     /// No channel shows such a socket as Linux does, because none could stop being hung up.
-    fn is_unconnected(&mut self, descriptor: u64) -> Result<bool, Errno> {
+    fn is_unconnected(&mut self, descriptor: Fd) -> Result<bool, Errno> {
         let Kind::Channel(Object::Socket(socket)) = self.kind(descriptor)? else {
             return Ok(false);
         };
@@ -47,10 +51,10 @@ impl Call<'_, '_> {
 
     pub(super) fn poll(
         &mut self,
-        array: u64,
+        array: Pointer<libc::pollfd>,
         count: u64,
         timeout: Option<Duration>,
-        mask: u64,
+        mask: Pointer<SignalMask>,
     ) -> Served {
         const ENTRY_BYTES: usize = size_of::<libc::pollfd>();
         if count > *FIRST_HIDDEN as u64 {
@@ -60,9 +64,9 @@ impl Call<'_, '_> {
         let mut ready = 0;
         for entry in entries.chunks_mut(ENTRY_BYTES) {
             let wanted = PollFlags::from_bits_retain(u32_at(entry, 4) as u16);
-            let events = match u64::try_from(u32_at(entry, 0).cast_signed()) {
-                Ok(descriptor) => self.events(descriptor, wanted)?,
-                Err(_) => PollFlags::empty(),
+            let events = match u32_at(entry, 0).cast_signed() {
+                ..0 => PollFlags::empty(),
+                number => self.events(Fd(number), wanted)?,
             };
             events.bits().store(&mut entry[6..]);
             ready += usize::from(!events.is_empty());
@@ -78,11 +82,15 @@ impl Call<'_, '_> {
         value(ready)
     }
 
-    pub(super) fn select(&mut self, fraction: Fraction, mask: u64) -> Served {
-        let [count, reading, writing, exceptional, time, _] = self.arguments;
-        let count =
-            usize::try_from((count as c_int).min(*FIRST_HIDDEN)).map_err(|_| Errno::EINVAL)?;
-        let timeout = self.memory.read_timeout(time, fraction)?;
+    pub(super) fn select<T: Time>(
+        &mut self,
+        count: c_int,
+        [reading, writing, exceptional]: [Pointer<libc::fd_set>; 3],
+        time: Pointer<T>,
+        mask: Pointer<SignalMask>,
+    ) -> Served {
+        let count = usize::try_from(count.min(*FIRST_HIDDEN)).map_err(|_| Errno::EINVAL)?;
+        let timeout = self.memory.read_timeout(time)?;
         let mut ready = 0;
         let mut results = Vec::new();
         for (address, wanted) in [
@@ -90,7 +98,7 @@ impl Call<'_, '_> {
             (writing, PollFlags::OUT | PollFlags::ERR),
             (exceptional, PollFlags::PRI),
         ] {
-            if address != 0 {
+            if !address.is_null() {
                 let mut set = self.memory.read_words(address, count.div_ceil(64))?;
                 ready += self.keep_ready(&mut set, count, wanted)?;
                 results.push((address, set));
@@ -100,13 +108,25 @@ impl Call<'_, '_> {
         let waited = if ready == 0 { self.wait_with_mask(Wait::Io, timeout, mask) } else { Ok(()) };
         if self.pending.has_waited && !matches!(waited, Err(Failure::Parked)) {
             let left = self.time_left();
-            self.memory.write_if_asked(time, &time_bytes(left, fraction))?;
+            self.memory.write_if_asked(time, &T::bytes(left))?;
         }
         waited?;
         for (address, set) in results {
             self.memory.write_words(address, &set)?;
         }
         value(ready)
+    }
+
+    /// The last argument of `pselect6` is null, or leads to the pointer to its mask.
+    pub(super) fn mask_of_select(
+        &self,
+        argument: Pointer<u64>,
+    ) -> Result<Pointer<SignalMask>, Errno> {
+        if argument.is_null() {
+            Ok(Pointer::NULL)
+        } else {
+            self.memory.read_word(argument).map(Pointer::to)
+        }
     }
 
     /// Clears the bits of the descriptors that are not ready, and counts the others.
@@ -123,7 +143,7 @@ impl Call<'_, '_> {
             if *word & bit == 0 {
                 continue;
             }
-            let events = self.events(descriptor as u64, wanted)?;
+            let events = self.events(Fd(descriptor as c_int), wanted)?;
             if events.contains(PollFlags::NVAL) {
                 return Err(Errno::EBADF.into());
             } else if events.intersects(wanted) {
@@ -136,13 +156,18 @@ impl Call<'_, '_> {
     }
 
     /// The tracer waits on the program's own instance of `epoll`, so edges are consumed as in Linux.
-    pub(super) fn wait_for_events(&mut self, timeout: Option<Duration>, mask: u64) -> Served {
-        let [descriptor, array, room, ..] = self.arguments;
-        if room as c_int <= 0 {
+    pub(super) fn wait_for_events(
+        &mut self,
+        descriptor: Fd,
+        (array, room): (Pointer<libc::epoll_event>, c_int),
+        timeout: Option<Duration>,
+        mask: Pointer<SignalMask>,
+    ) -> Served {
+        if room <= 0 {
             return Err(Errno::EINVAL.into());
         }
         let instance = self.copy_of(descriptor)?;
-        let mut events = Vec::with_capacity((room as c_int).min(EVENTS_MAX) as usize);
+        let mut events = Vec::with_capacity(room.min(EVENTS_MAX) as usize);
         retry_on_intr(|| epoll::wait(&instance, spare_capacity(&mut events), Some(&NO_WAIT)))?;
         if events.is_empty() {
             self.wait_with_mask(Wait::Io, timeout, mask)?;

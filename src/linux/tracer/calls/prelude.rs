@@ -7,8 +7,8 @@ pub(super) use crate::linux::{
     kernel::{Id, scheduler::Wait},
     tracer::{
         channels::Object,
-        descriptors::Kind,
-        memory::{Buffers, Fraction, structure, time_bytes, u32_at},
+        descriptors::{Fd, Kind},
+        memory::{Buffers, Pointer, structure, u32_at},
         vdso::SCRATCH,
     },
 };
@@ -17,6 +17,3 @@ pub(super) use nix::{
     libc::{self, c_int},
 };
 pub(super) use std::time::Duration;
-
-/// The descriptor of the current folder, as an argument.
-pub(super) const HERE: u64 = libc::AT_FDCWD as u64;

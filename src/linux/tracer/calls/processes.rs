@@ -4,7 +4,7 @@
 //!   clone ──Linux──▶ a stopped child ──▶ its virtual id replaces the real one wherever Linux has put that
 //! ```
 
-use super::{locations::PathArgument, prelude::*};
+use super::{arguments::Argument, locations::PathArgument, prelude::*};
 use crate::linux::{
     kernel::processes::{Selection, USER},
     tracer::{
@@ -142,9 +142,9 @@ impl Call<'_, '_> {
     pub(super) fn wait_for_process(
         &mut self,
         id: i32,
-        status: u64,
+        status: Pointer<c_int>,
         options: c_int,
-        usage: u64,
+        usage: Pointer<libc::rusage>,
     ) -> Served {
         let selection = self.machine.kernel.processes.selection(self.process, id);
         let Some((child, code)) = self.await_child(selection, options)? else { return DONE };
@@ -157,8 +157,9 @@ impl Call<'_, '_> {
         &mut self,
         kind: libc::idtype_t,
         id: i32,
-        result: u64,
+        result: Pointer<libc::siginfo_t>,
         options: c_int,
+        usage: Pointer<libc::rusage>,
     ) -> Served {
         let argument = match kind {
             libc::P_ALL => -1,
@@ -180,23 +181,21 @@ impl Call<'_, '_> {
             detail.store(&mut info[field::VALUE..]);
         }
         self.memory.write_if_asked(result, &info)?;
-        self.memory.write_if_asked(self.arguments[4], &structure!(libc::rusage {}))?;
+        self.memory.write_if_asked(usage, &structure!(libc::rusage {}))?;
         DONE
     }
 
     /// Serves the calls on process groups and sessions. The real processes all stay in one group.
-    pub(super) fn group_call(&mut self) -> Served {
-        let named = |argument: u64, otherwise: Id| {
-            Some(Id(argument as i32)).filter(|id| id.0 != 0).unwrap_or(otherwise)
-        };
-        let target = named(self.arguments[0], self.process);
+    pub(super) fn group_call(&mut self, target: Id, group: Id) -> Served {
+        let named = |id: Id, otherwise: Id| if id.0 == 0 { otherwise } else { id };
+        let target = named(target, self.process);
         let processes = &mut self.machine.kernel.processes;
         match self.number {
             libc::SYS_getpgrp => value(processes.get(self.process).group.0),
             libc::SYS_getpgid => value(processes.find(target)?.group.0),
             libc::SYS_getsid => value(processes.find(target)?.session.0),
             libc::SYS_setpgid => {
-                processes.set_group(self.process, target, named(self.arguments[1], target))?;
+                processes.set_group(self.process, target, named(group, target))?;
                 DONE
             }
             _ => {
@@ -206,13 +205,13 @@ impl Call<'_, '_> {
         }
     }
 
-    pub(super) fn control_process(&mut self, option: c_int, argument: u64) -> Served {
+    pub(super) fn control_process(&mut self, option: c_int, argument: Argument) -> Served {
         let process = self.machine.kernel.processes.get_mut(self.process);
         match option {
-            libc::PR_SET_PDEATHSIG if argument > SIGNAL_MAX as u64 => {
+            libc::PR_SET_PDEATHSIG if argument.0 > SIGNAL_MAX as u64 => {
                 return Err(Errno::EINVAL.into());
             }
-            libc::PR_SET_PDEATHSIG => process.orphan_signal = argument as c_int,
+            libc::PR_SET_PDEATHSIG => process.orphan_signal = argument.into(),
             libc::PR_GET_PDEATHSIG => {
                 self.memory.write_u32(argument, process.orphan_signal as u32)?;
             }
@@ -234,8 +233,8 @@ impl Call<'_, '_> {
     }
 
     /// Serves `prlimit` with a process id. The filter lets it pass with the id 0.
-    pub(super) fn limit_process(&mut self, id: i32) -> Served {
-        if Id(id) != self.process {
+    pub(super) fn limit_process(&mut self, id: Id) -> Served {
+        if id != self.process {
             return self.refuse("the limits of another process", Errno::EPERM);
         }
         value(self.run_changed(self.with_argument(0, 0))?)

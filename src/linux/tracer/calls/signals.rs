@@ -18,6 +18,9 @@ use crate::linux::{
 };
 use std::os::fd::AsFd as _;
 
+/// A set of signals, as Linux has it.
+pub(super) type SignalMask = u64;
+
 const STOPPING: [c_int; 4] = [libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
 /// The kernel's `sigaction` has a handler, flags, a restorer and a mask.
 const ACTION_WORDS: usize = 4;
@@ -46,36 +49,41 @@ impl Call<'_, '_> {
         DONE
     }
 
-    /// `info` is the address of the sender's own `siginfo_t`, or 0.
+    /// `info` is null unless the sender supplies it.
     pub(super) fn signal_thread(
         &mut self,
-        process: Option<i32>,
-        id: i32,
+        process: Option<Id>,
+        id: Id,
         signal: c_int,
-        info: u64,
+        info: Pointer<SignalInfo>,
     ) -> Served {
         self.check_signal(signal)?;
         let scheduler = &self.machine.kernel.scheduler;
-        let owner = scheduler.contains(Id(id)).then(|| scheduler.process_of(Id(id)));
+        let owner = scheduler.contains(id).then(|| scheduler.process_of(id));
         let owner =
-            owner.filter(|owner| process.is_none_or(|it| it == owner.0)).ok_or(Errno::ESRCH)?;
-        let origin = match info {
-            0 => Origin { code: libc::SI_TKILL, ..Origin::process(self.process) },
-            _ => self.read_origin(info)?,
+            owner.filter(|owner| process.is_none_or(|it| it == *owner)).ok_or(Errno::ESRCH)?;
+        let origin = match info.is_null() {
+            true => Origin { code: libc::SI_TKILL, ..Origin::process(self.process) },
+            false => self.read_origin(info)?,
         };
-        self.machine.send_signal(owner, Some(Id(id)), signal, origin)?;
+        self.machine.send_signal(owner, Some(id), signal, origin)?;
         DONE
     }
 
-    pub(super) fn queue_signal(&mut self, id: i32, signal: c_int, info: u64) -> Served {
+    pub(super) fn queue_signal(
+        &mut self,
+        id: Id,
+        signal: c_int,
+        info: Pointer<SignalInfo>,
+    ) -> Served {
         self.check_signal(signal)?;
-        self.machine.kernel.processes.find(Id(id))?;
+        self.machine.kernel.processes.find(id)?;
         let origin = self.read_origin(info)?;
-        self.machine.send_signal(Id(id), None, signal, origin)?;
+        self.machine.send_signal(id, None, signal, origin)?;
         DONE
     }
 
-    fn read_origin(&self, info: u64) -> Result<Origin, Errno> {
+    fn read_origin(&self, info: Pointer<SignalInfo>) -> Result<Origin, Errno> {
         let bytes = self.memory.read(info, size_of::<SignalInfo>())?;
         Ok(Origin {
             code: u32_at(&bytes, field::CODE).cast_signed(),
@@ -94,8 +102,8 @@ impl Call<'_, '_> {
     }
 
     /// Serves `sigaction` for SIGSEGV. The filter lets it pass for every other signal.
-    pub(super) fn set_fault_action(&mut self, action: u64) -> Served {
-        if action != 0 {
+    pub(super) fn set_fault_action(&mut self, action: Pointer<[u64; ACTION_WORDS]>) -> Served {
+        if !action.is_null() {
             let bytes = self.memory.read(action, ACTION_WORDS * size_of::<u64>())?;
             let has_handler = words_of(&bytes)[0] > libc::SIG_IGN as u64;
             self.machine.process(self.process).fault_action = has_handler.then_some(bytes);
@@ -108,27 +116,27 @@ impl Call<'_, '_> {
         &mut self,
         wait: Wait,
         timeout: Option<Duration>,
-        mask: u64,
+        mask: Pointer<SignalMask>,
     ) -> Result<(), Failure> {
-        if mask == 0 {
+        if mask.is_null() {
             return self.wait(wait, timeout);
         }
         let blocked = self.memory.read_word(mask)?;
         if self.machine.pending_signals(self.thread)?.is_some_and(|it| it.interrupts(blocked)) {
             // It returns at once, and Linux restores the mask after the handler.
-            self.run_other(libc::SYS_rt_sigsuspend, [mask, WORD_BYTES, 0, 0, 0, 0])?;
+            self.run_other(libc::SYS_rt_sigsuspend, [mask.into(), WORD_BYTES, 0, 0, 0, 0])?;
             return Err(Errno::EINTR.into());
         }
         self.park(wait, timeout)
     }
 
-    pub(super) fn suspend(&mut self, mask: u64) -> Served {
+    pub(super) fn suspend(&mut self, mask: Pointer<SignalMask>) -> Served {
         self.wait_with_mask(Wait::Wakeup, None, mask)?;
         unreachable!("a wait without a timeout does not time out")
     }
 
     /// Takes a pending signal that is in a set.
-    fn dequeue_signal(&mut self, set: u64) -> Result<Option<SignalInfo>, Failure> {
+    fn dequeue_signal(&mut self, set: SignalMask) -> Result<Option<SignalInfo>, Failure> {
         if self.machine.pending_signals(self.thread)?.is_none_or(|it| it.pending & set == 0) {
             return Ok(None);
         }
@@ -146,20 +154,30 @@ impl Call<'_, '_> {
         Ok(Some(info))
     }
 
-    pub(super) fn wait_for_signal(&mut self, set: u64, result: u64, timeout: u64) -> Served {
+    pub(super) fn wait_for_signal(
+        &mut self,
+        set: Pointer<SignalMask>,
+        result: Pointer<SignalInfo>,
+        timeout: Pointer<libc::timespec>,
+    ) -> Served {
         if let Some(info) = self.dequeue_signal(self.memory.read_word(set)?)? {
             self.memory.write_if_asked(result, &info)?;
             return value(u32_at(&info, field::NUMBER));
         }
-        self.wait(Wait::Wakeup, self.memory.read_timeout(timeout, Fraction::Nanos)?)?;
+        self.wait(Wait::Wakeup, self.memory.read_timeout(timeout)?)?;
         Err(Errno::EAGAIN.into())
     }
 
     /// Creates a signal file, or changes the mask of an existing one.
-    pub(super) fn open_signal_file(&mut self, existing: c_int, mask: u64, flags: c_int) -> Served {
+    pub(super) fn open_signal_file(
+        &mut self,
+        existing: Fd,
+        mask: Pointer<SignalMask>,
+        flags: c_int,
+    ) -> Served {
         let file = SignalFile { process: self.process, mask: self.memory.read_word(mask)? };
-        let mut descriptor = existing as u64;
-        if existing < 0 {
+        let mut descriptor = existing;
+        if existing.0 < 0 {
             self.machine.last_object += 1;
             descriptor = self.open_event_file(Object::Signals(self.machine.last_object), flags)?;
         }
@@ -168,14 +186,14 @@ impl Call<'_, '_> {
         };
         self.machine.signal_files.insert(number, file);
         self.show_signals(descriptor, number)?;
-        value(descriptor)
+        value(descriptor.0)
     }
 
     fn signal_file(&mut self, number: u32) -> &mut SignalFile {
         self.machine.signal_files.get_mut(&number).expect("the signal file is open")
     }
 
-    fn show_signals(&mut self, descriptor: u64, number: u32) -> Result<(), Failure> {
+    fn show_signals(&mut self, descriptor: Fd, number: u32) -> Result<(), Failure> {
         let mask = self.signal_file(number).mask;
         let has_input =
             self.machine.pending_signals(self.thread)?.is_some_and(|it| it.pending & mask != 0);
@@ -186,7 +204,7 @@ impl Call<'_, '_> {
 
     pub(super) fn read_signal_file(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         number: u32,
         buffers: &Buffers,
     ) -> Served {

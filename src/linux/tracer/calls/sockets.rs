@@ -9,6 +9,7 @@
 
 use super::{
     addresses::{encode, path_of, wildcard},
+    arguments::ResultBuffer,
     descriptors::blocks,
     locations::LastLink,
     prelude::*,
@@ -33,11 +34,7 @@ use rustix::{
     fs::{CWD, FileType, Mode, mknodat},
     net::SocketType,
 };
-use std::{
-    mem::offset_of,
-    os::fd::{AsFd as _, RawFd},
-    path::Path,
-};
+use std::{mem::offset_of, os::fd::AsFd as _, path::Path};
 
 /// The most that is copied into the kernel at once.
 const PART_BYTES: usize = 1 << 20;
@@ -56,7 +53,7 @@ impl Call<'_, '_> {
     }
 
     /// Returns `None` for a pair that the program has created.
-    pub(super) fn socket(&mut self, descriptor: u64) -> Result<Option<SocketId>, Errno> {
+    pub(super) fn socket(&mut self, descriptor: Fd) -> Result<Option<SocketId>, Errno> {
         match self.kind(descriptor)? {
             Kind::Channel(Object::Socket(socket)) => Ok(Some(socket)),
             Kind::Pair => Ok(None),
@@ -99,7 +96,7 @@ impl Call<'_, '_> {
             (_, Transport::Packets) => channels.create_joinable(object, SocketType::SEQPACKET),
             _ => channels.create(object),
         };
-        value(self.install(object, end?, kind)?)
+        value(self.install(object, end?, kind)?.0)
     }
 
     /// Only the pairs that the filter refuses stop. One for datagrams gets packets, which cannot be
@@ -112,7 +109,12 @@ impl Call<'_, '_> {
         value(self.run_changed(self.with_argument(1, (kind & !SOCKET_TYPE_MASK | packets) as u64))?)
     }
 
-    pub(super) fn bind(&mut self, descriptor: u64, address: u64, length: u32) -> Served {
+    pub(super) fn bind(
+        &mut self,
+        descriptor: Fd,
+        address: Pointer<libc::sockaddr>,
+        length: u32,
+    ) -> Served {
         let socket = self.socket(descriptor)?.ok_or(Errno::EINVAL)?;
         let family = self.machine.kernel.sockets.get(socket).family;
         if family == Family::Route {
@@ -130,7 +132,7 @@ impl Call<'_, '_> {
 
     /// Creates a file for `stat`, `chmod` and `unlink`. Nothing real listens on it. Returns its number.
     fn create_socket_file(&mut self, seen: &Path) -> Result<u64, Failure> {
-        let mut location = self.resolve(HERE, seen, LastLink::Entry)?;
+        let mut location = self.resolve(Fd::HERE, seen, LastLink::Entry)?;
         if location.kind.is_some() {
             return Err(Errno::EADDRINUSE.into());
         }
@@ -145,7 +147,7 @@ impl Call<'_, '_> {
         Ok(self.files.inodes.number(key))
     }
 
-    pub(super) fn listen(&mut self, descriptor: u64) -> Served {
+    pub(super) fn listen(&mut self, descriptor: Fd) -> Served {
         let socket = self.socket(descriptor)?.ok_or(Errno::EINVAL)?;
         let sockets = &mut self.machine.kernel.sockets;
         let family = sockets.get(socket).family;
@@ -160,7 +162,12 @@ impl Call<'_, '_> {
         DONE
     }
 
-    pub(super) fn connect(&mut self, descriptor: u64, address: u64, length: u32) -> Served {
+    pub(super) fn connect(
+        &mut self,
+        descriptor: Fd,
+        address: Pointer<libc::sockaddr>,
+        length: u32,
+    ) -> Served {
         let socket = self.socket(descriptor)?.ok_or(Errno::EISCONN)?;
         let Socket { family, transport, .. } = *self.machine.kernel.sockets.get(socket);
         // A `connect` to `AF_UNSPEC` disconnects a UDP socket.
@@ -185,7 +192,7 @@ impl Call<'_, '_> {
         self.begin_connecting(descriptor, socket, &address)
     }
 
-    fn begin_connecting(&mut self, descriptor: u64, socket: SocketId, address: &Address) -> Served {
+    fn begin_connecting(&mut self, descriptor: Fd, socket: SocketId, address: &Address) -> Served {
         let copy = self.copy_of(descriptor)?;
         let sockets = &mut self.machine.kernel.sockets;
         let is_tcp = sockets.get(socket).is_tcp();
@@ -222,7 +229,7 @@ impl Call<'_, '_> {
     }
 
     /// Returns the result of a `connect` that has begun, or waits for it if the socket blocks.
-    fn report_attempt(&mut self, descriptor: u64, socket: SocketId) -> Option<Served> {
+    fn report_attempt(&mut self, descriptor: Fd, socket: SocketId) -> Option<Served> {
         let result = self.machine.kernel.sockets.take_attempt(socket)?;
         Some(self.copy_of(descriptor).and_then(|copy| {
             self.show(socket, &copy);
@@ -241,7 +248,7 @@ impl Call<'_, '_> {
         if OPTIONAL_SERVICES.iter().any(|service| seen.starts_with(service)) {
             return Err(Errno::ENOENT.into());
         }
-        let location = self.resolve(HERE, seen, LastLink::Followed);
+        let location = self.resolve(Fd::HERE, seen, LastLink::Followed);
         let found = location.and_then(|it| Ok(it.real.metadata().map_err(for_program)?));
         if found.is_err() {
             self.refusals.note_unreached(&Address::Unix(name.clone()));
@@ -251,21 +258,20 @@ impl Call<'_, '_> {
 
     /// Replaces the channel of a socket that tries again after a refusal, because one cannot stop being
     /// hung up.
-    fn renew_channel(&mut self, descriptor: u64, socket: SocketId) -> Result<(), Failure> {
+    fn renew_channel(&mut self, descriptor: Fd, socket: SocketId) -> Result<(), Failure> {
         let blocking = if blocks(&*self.copy_of(descriptor)?)? { 0 } else { libc::O_NONBLOCK };
-        let closes =
-            self.run_other(libc::SYS_fcntl, [descriptor, libc::F_GETFD as u64, 0, 0, 0, 0])?;
+        let closes = self.run_fcntl(descriptor, libc::F_GETFD, 0)?;
         let end = self.machine.channels.create(Object::Socket(socket))?;
         let new = self.install(Object::Socket(socket), end, blocking)?;
-        self.forget(descriptor as RawFd, descriptor as RawFd);
-        self.forget(new as RawFd, new as RawFd);
+        self.forget(descriptor..=descriptor);
+        self.forget(new..=new);
         let flags = if closes == 0 { 0 } else { libc::O_CLOEXEC as u64 };
-        self.run_other(libc::SYS_dup3, [new, descriptor, flags, 0, 0, 0])?;
-        self.run_other(libc::SYS_close, [new, 0, 0, 0, 0, 0])?;
+        self.run_other(libc::SYS_dup3, [new.argument(), descriptor.argument(), flags, 0, 0, 0])?;
+        self.run_other(libc::SYS_close, [new.argument(), 0, 0, 0, 0, 0])?;
         Ok(())
     }
 
-    pub(super) fn accept(&mut self, descriptor: u64, peer: (u64, u64), flags: c_int) -> Served {
+    pub(super) fn accept(&mut self, descriptor: Fd, peer: ResultBuffer, flags: c_int) -> Served {
         let listener = self.socket(descriptor)?.ok_or(Errno::EINVAL)?;
         let copy = self.copy_of(descriptor)?;
         let socket = match self.machine.kernel.sockets.accept(listener) {
@@ -285,10 +291,10 @@ impl Call<'_, '_> {
         self.machine.has_answered |= self.machine.slices.as_ref().is_some_and(|it| it.is_server);
         let accepted = self.install(Object::Socket(socket), end, flags)?;
         self.write_sized(peer, &address)?;
-        value(accepted)
+        value(accepted.0)
     }
 
-    pub(super) fn shut_down(&mut self, descriptor: u64, how: c_int) -> Served {
+    pub(super) fn shut_down(&mut self, descriptor: Fd, how: c_int) -> Served {
         self.socket(descriptor)?;
         let kind = self.kind(descriptor)?;
         let Some(socket) = self.carried_socket(kind) else {
@@ -309,7 +315,7 @@ impl Call<'_, '_> {
     }
 
     /// Answers `getsockname` or `getpeername`.
-    pub(super) fn name_socket(&mut self, descriptor: u64, result: (u64, u64)) -> Served {
+    pub(super) fn name_socket(&mut self, descriptor: Fd, result: ResultBuffer) -> Served {
         let Some(socket) = self.socket(descriptor)? else { return Ok(Reply::Pass) };
         let socket = self.machine.kernel.sockets.get(socket);
         let address = match self.number {
@@ -388,8 +394,8 @@ impl Call<'_, '_> {
         self.write_sized(transfer.peer, &sender)?;
         if let Some(header) = transfer.header {
             self.memory
-                .write_words(header + offset_of!(libc::msghdr, msg_controllen) as u64, &[0])?;
-            self.memory.write_u32(header + offset_of!(libc::msghdr, msg_flags) as u64, 0)?;
+                .write_words(header.field::<u64>(offset_of!(libc::msghdr, msg_controllen)), &[0])?;
+            self.memory.write_u32(header.field::<u32>(offset_of!(libc::msghdr, msg_flags)), 0)?;
         }
         value(count)
     }

@@ -15,13 +15,12 @@ use crate::{
     },
     linux::tracer::{
         Halt,
-        descriptors::Description,
         inodes::FileKey,
         memory::PAGE_BYTES,
         sync_errors::{F_GETSIG, F_SETSIG},
     },
 };
-use std::{io, ops::Range, os::fd::RawFd, path::Path};
+use std::{io, path::Path};
 
 impl Call<'_, '_> {
     /// Version 6 also counts the syncs that Linux would ignore, and reports a failed one only once.
@@ -29,11 +28,11 @@ impl Call<'_, '_> {
         self.machine.model != KernelModel::Version6
     }
 
-    fn is_only_path(&self, descriptor: u64) -> io::Result<bool> {
-        Ok(Description::of(self.memory.0, descriptor as RawFd)?.flags & libc::O_PATH != 0)
+    fn is_only_path(&self, descriptor: Fd) -> io::Result<bool> {
+        Ok(self.description(descriptor)?.flags & libc::O_PATH != 0)
     }
 
-    pub(super) fn sync(&mut self, descriptor: u64) -> Served {
+    pub(super) fn sync(&mut self, descriptor: Fd) -> Served {
         let target = self.target(descriptor)?;
         if !target.is_absolute() {
             return Err(Errno::EINVAL.into());
@@ -62,7 +61,7 @@ impl Call<'_, '_> {
     /// Syncs a traced file. It also fails for an earlier error that the descriptor has not reported.
     pub(super) fn sync_through(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         key: FileKey,
         sync: FileCall,
     ) -> Result<(), Failure> {
@@ -85,7 +84,7 @@ impl Call<'_, '_> {
     }
 
     /// Keeps a new descriptor from reporting the failed syncs that another one has reported.
-    pub(super) fn mark_opened(&mut self, descriptor: u64, key: FileKey) -> Result<(), Halt> {
+    pub(super) fn mark_opened(&mut self, descriptor: Fd, key: FileKey) -> Result<(), Halt> {
         if let Some(mark) = self.files.sync_errors.first_mark(key)
             && !self.is_only_path(descriptor)?
         {
@@ -94,13 +93,15 @@ impl Call<'_, '_> {
         Ok(())
     }
 
-    fn control_mark(&mut self, descriptor: u64, command: c_int, mark: u64) -> Result<u64, Halt> {
-        let arguments = [descriptor, command as u64, mark, 0, 0, 0];
+    fn control_mark(&mut self, descriptor: Fd, command: c_int, mark: u64) -> Result<u64, Halt> {
+        let arguments = [descriptor.argument(), command as u64, mark, 0, 0, 0];
         let (tracee, group) = self.machine.tracee(self.thread);
         tracee.inject(group, "mark a descriptor", libc::SYS_fcntl, arguments)
     }
 
-    pub(super) fn sync_map(&mut self, addresses: Range<u64>, flags: c_int) -> Served {
+    pub(super) fn sync_map(&mut self, start: Pointer<u8>, length: u64, flags: c_int) -> Served {
+        let addresses = u64::from(start)..u64::from(start).saturating_add(length);
+
         // Linux rejects an address within a page, and any other flag beside these two.
         let has_other_flag = flags & !(libc::MS_SYNC | libc::MS_INVALIDATE) != 0;
         if flags & libc::MS_SYNC == 0
@@ -136,11 +137,12 @@ impl Call<'_, '_> {
         DONE
     }
 
-    pub(super) fn sync_all(&mut self) -> Served {
+    /// Serves `syncfs`, or `sync` without a descriptor.
+    pub(super) fn sync_all(&mut self, descriptor: Option<Fd>) -> Served {
         // The folder and its parent are a file system of their own.
-        if self.number == libc::SYS_syncfs && self.checks_syncs() {
-            let target = self.target(self.arguments[0])?;
-            if self.is_only_path(self.arguments[0])? {
+        if let Some(descriptor) = descriptor.filter(|_| self.checks_syncs()) {
+            let target = self.target(descriptor)?;
+            if self.is_only_path(descriptor)? {
                 return Err(Errno::EBADF.into());
             }
             if self.files.folder.root().parent().is_none_or(|home| !target.starts_with(home)) {
@@ -152,7 +154,7 @@ impl Call<'_, '_> {
         self.files.sync_errors.note_sync_of_all(self.checks_syncs() && result.is_err());
         match result {
             // Only `syncfs` reports an error.
-            Err(Failure::Error(_)) if self.number == libc::SYS_sync => DONE,
+            Err(Failure::Error(_)) if descriptor.is_none() => DONE,
             other => other.and(DONE),
         }
     }

@@ -4,7 +4,7 @@
 //!   every program sees the same machine: two processors, 8 GiB, and one version of Linux
 //! ```
 
-use super::prelude::*;
+use super::{arguments::Argument, prelude::*};
 use crate::linux::kernel::clock::ClockKind;
 use std::mem::offset_of;
 
@@ -20,11 +20,11 @@ impl Call<'_, '_> {
     #[expect(non_upper_case_globals, reason = "the names of the C library")]
     pub(super) fn system_call(&mut self) -> Served {
         use libc::*;
-        let [first, second, third, ..] = self.arguments;
+        let [first, second, third, ..] = self.arguments.map(Argument);
         let uptime = self.machine.kernel.clock.read(ClockKind::Monotonic);
         let used = self.machine.kernel.clock.read(ClockKind::Processor);
         match self.number {
-            SYS_getrandom => return self.fill_randomly(&Buffers::one(first, second)),
+            SYS_getrandom => return self.fill_randomly(&Buffers::one(first, second.into())),
             SYS_uname => {
                 self.memory.write(first, &system_name(&self.machine.kernel.sockets.host.name))?;
             }
@@ -47,7 +47,10 @@ impl Call<'_, '_> {
             }
             SYS_times => {
                 let ticks = |time: Duration| (time.as_millis() / TICK.as_millis()) as i64;
-                self.memory.write_if_asked(first, &structure!(tms { tms_utime: ticks(used) }))?;
+                self.memory.write_if_asked::<tms>(
+                    first.into(),
+                    &structure!(tms { tms_utime: ticks(used) }),
+                )?;
                 return value(ticks(uptime));
             }
             SYS_sched_getaffinity => {
@@ -55,8 +58,8 @@ impl Call<'_, '_> {
                 return value(size_of::<u64>());
             }
             SYS_getcpu => {
-                self.memory.write_if_asked(first, &[0; 4])?;
-                self.memory.write_if_asked(second, &[0; 4])?;
+                self.memory.write_if_asked::<u32>(first.into(), &[0; 4])?;
+                self.memory.write_if_asked::<u32>(second.into(), &[0; 4])?;
             }
             SYS_sched_getparam => self.memory.write_u32(second, 0)?,
             // The call returns 20 minus the niceness.

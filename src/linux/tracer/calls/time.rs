@@ -13,15 +13,18 @@ use crate::linux::{
     tracer::{
         linux::SIGNAL_MAX,
         machine::signals::{Notification, Origin, PosixTimer},
+        memory::Time,
         vdso::{MONOTONIC_CLOCKS, TIME_OF_DAY_CLOCKS},
     },
 };
+use libc::{timespec, timeval};
 use std::os::fd::AsFd as _;
 
 /// Linux lets a sleep last this much longer.
 const TIMER_SLACK: Duration = Duration::from_micros(50);
-/// The offset of the second time in an `itimerspec` or `itimerval`, which is the time left.
-const TIME_BYTES: u64 = 16;
+
+/// An `itimerspec` or an `itimerval`: the interval, and then the time left.
+type TimerSetting<T> = Pointer<[T; 2]>;
 
 fn clock_kind(id: c_int) -> Result<ClockKind, Errno> {
     let is_in = |clocks: u32| (0..32).contains(&id) && clocks >> id & 1 == 1;
@@ -41,40 +44,54 @@ fn clock_kind(id: c_int) -> Result<ClockKind, Errno> {
 }
 
 impl Call<'_, '_> {
-    /// Answers `clock_gettime`, `gettimeofday` or `time`.
-    pub(super) fn read_clock(&mut self) -> Served {
-        let [first, second, ..] = self.arguments;
-        let is_general = self.number == libc::SYS_clock_gettime;
-        let kind = if is_general { clock_kind(first as c_int)? } else { ClockKind::TimeOfDay };
+    fn read_clock(&mut self, kind: ClockKind) -> Duration {
         let clock = &mut self.machine.kernel.clock;
-        let time = clock.read(kind);
         // Sleeping would not advance the time of day of version 6.
         self.is_fruitless = kind != ClockKind::TimeOfDay || clock.steady_origin().is_some();
+        clock.read(kind)
+    }
 
-        if is_general {
-            self.memory.write(second, &time_bytes(time, Fraction::Nanos))?;
-        } else if self.number == libc::SYS_gettimeofday {
-            self.memory.write_if_asked(first, &time_bytes(time, Fraction::Micros))?;
-            self.memory.write_if_asked(second, &[0; 8])?;
-        } else {
-            self.memory.write_if_asked(first, &time.as_secs().to_ne_bytes())?;
-            return value(time.as_secs());
-        }
+    pub(super) fn get_time(&mut self, clock: c_int, result: Pointer<timespec>) -> Served {
+        let time = self.read_clock(clock_kind(clock)?);
+        self.memory.write_result(result, &timespec::bytes(time))?;
         DONE
     }
 
-    pub(super) fn clock_resolution(&mut self, clock: c_int, result: u64) -> Served {
+    /// `zone` is a `timezone`.
+    pub(super) fn get_time_of_day(
+        &mut self,
+        result: Pointer<timeval>,
+        zone: Pointer<[c_int; 2]>,
+    ) -> Served {
+        let time = self.read_clock(ClockKind::TimeOfDay);
+        self.memory.write_if_asked(result, &timeval::bytes(time))?;
+        self.memory.write_if_asked(zone, &structure!([c_int; 2] {}))?;
+        DONE
+    }
+
+    pub(super) fn get_seconds(&mut self, result: Pointer<u64>) -> Served {
+        let seconds = self.read_clock(ClockKind::TimeOfDay).as_secs();
+        self.memory.write_if_asked(result, &seconds.to_ne_bytes())?;
+        value(seconds)
+    }
+
+    pub(super) fn clock_resolution(&mut self, clock: c_int, result: Pointer<timespec>) -> Served {
         clock_kind(clock)?;
-        self.memory
-            .write_if_asked(result, &time_bytes(Duration::from_nanos(1), Fraction::Nanos))?;
+        self.memory.write_if_asked(result, &timespec::bytes(Duration::from_nanos(1)))?;
         DONE
     }
 
-    pub(super) fn sleep(&mut self, clock: c_int, flags: c_int, time: u64, rest: u64) -> Served {
+    pub(super) fn sleep(
+        &mut self,
+        clock: c_int,
+        flags: c_int,
+        time: Pointer<timespec>,
+        rest: Pointer<timespec>,
+    ) -> Served {
         let is_absolute = flags & libc::TIMER_ABSTIME != 0;
         let mut timeout = None;
         if !self.pending.has_waited {
-            let time = self.memory.read_time(time, Fraction::Nanos)?;
+            let time = self.memory.read_time(time)?;
             timeout = Some(match is_absolute {
                 true => self.machine.kernel.wait_until(self.thread, clock_kind(clock)?, time),
                 false => time.saturating_add(TIMER_SLACK),
@@ -83,7 +100,7 @@ impl Call<'_, '_> {
         let result = self.wait(Wait::Wakeup, timeout);
         if matches!(result, Err(Failure::Error(Errno::EINTR))) && !is_absolute {
             let left = self.time_left().saturating_sub(TIMER_SLACK);
-            self.memory.write_if_asked(rest, &time_bytes(left, Fraction::Nanos))?;
+            self.memory.write_if_asked(rest, &timespec::bytes(left))?;
         }
         result.and(DONE)
     }
@@ -107,29 +124,57 @@ impl Call<'_, '_> {
         )
     }
 
-    pub(super) fn interval_timer(&mut self, which: c_int, new: u64, old: u64) -> Served {
+    fn interval_timer(&mut self, which: c_int) -> Result<TimerId, Failure> {
         if which != libc::ITIMER_REAL {
-            return self.refuse("timers of processor time", Errno::EINVAL);
+            self.refuse("timers of processor time", Errno::EINVAL)?;
         }
-        self.exchange_setting(TimerId::Alarm(self.process), None, (new, old), Fraction::Micros)
+        Ok(TimerId::Alarm(self.process))
+    }
+
+    pub(super) fn get_interval_timer(
+        &mut self,
+        which: c_int,
+        result: TimerSetting<timeval>,
+    ) -> Served {
+        let timer = self.interval_timer(which)?;
+        self.report_setting(self.setting_of(timer), result)
+    }
+
+    pub(super) fn set_interval_timer(
+        &mut self,
+        which: c_int,
+        new: TimerSetting<timeval>,
+        old: TimerSetting<timeval>,
+    ) -> Served {
+        let timer = self.interval_timer(which)?;
+        self.exchange_setting(timer, None, (new, old))
+    }
+
+    fn setting_of(&self, timer: TimerId) -> Setting {
+        self.machine.kernel.timers.setting(timer, self.machine.now())
+    }
+
+    fn report_setting<T: Time>(&self, setting: Setting, result: TimerSetting<T>) -> Served {
+        self.memory
+            .write_if_asked(result, &[setting.interval, setting.left].map(T::bytes).concat())?;
+        DONE
     }
 
     /// Reports a timer's setting at `old`, and takes the one at `new`, unless either is null. With a
     /// clock, the new time is a deadline.
-    fn exchange_setting(
+    fn exchange_setting<T: Time>(
         &mut self,
         timer: TimerId,
         clock: Option<ClockKind>,
-        (new, old): (u64, u64),
-        fraction: Fraction,
+        (new, old): (TimerSetting<T>, TimerSetting<T>),
     ) -> Served {
-        let now = self.machine.now();
-        let kernel = &mut self.machine.kernel;
-        let Setting { left, interval } = kernel.timers.setting(timer, now);
-        if new != 0 {
-            let interval = self.memory.read_time(new, fraction)?;
-            let time = Some(self.memory.read_time(new + TIME_BYTES, fraction)?);
-            let delay = time.filter(|time| !time.is_zero());
+        let previous = self.setting_of(timer);
+        if !new.is_null() {
+            let now = self.machine.now();
+            let kernel = &mut self.machine.kernel;
+            let [interval, time] = new.elements();
+            let interval = self.memory.read_time(interval)?;
+            let delay = Some(self.memory.read_time(time)?).filter(|time| !time.is_zero());
             let delay =
                 delay.map(|time| clock.map_or(time, |it| kernel.clock.wait_until(it, time)));
             kernel.timers.set(timer, delay, interval, now);
@@ -137,9 +182,7 @@ impl Call<'_, '_> {
                 kernel.timers.tie_to_time_of_day(timer);
             }
         }
-        let bytes = [time_bytes(interval, fraction), time_bytes(left, fraction)].concat();
-        self.memory.write_if_asked(old, &bytes)?;
-        DONE
+        self.report_setting(previous, old)
     }
 
     pub(super) fn open_timer(&mut self, clock: c_int, flags: c_int) -> Served {
@@ -147,31 +190,45 @@ impl Call<'_, '_> {
         self.machine.last_object += 1;
         let number = self.machine.last_object;
         self.machine.timer_files.insert(number, clock);
-        value(self.open_event_file(Object::Timer(number), flags)?)
+        value(self.open_event_file(Object::Timer(number), flags)?.0)
+    }
+
+    fn timer_file(&mut self, descriptor: Fd) -> Result<u32, Errno> {
+        match self.kind(descriptor)? {
+            Kind::Channel(Object::Timer(number)) => Ok(number),
+            _ => Err(Errno::EINVAL),
+        }
+    }
+
+    pub(super) fn get_timer_file(
+        &mut self,
+        descriptor: Fd,
+        result: TimerSetting<timespec>,
+    ) -> Served {
+        let timer = TimerId::Descriptor(self.timer_file(descriptor)?);
+        self.report_setting(self.setting_of(timer), result)
     }
 
     pub(super) fn set_timer_file(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         flags: c_int,
-        new: u64,
-        old: u64,
+        new: TimerSetting<timespec>,
+        old: TimerSetting<timespec>,
     ) -> Served {
-        let Kind::Channel(object @ Object::Timer(number)) = self.kind(descriptor)? else {
-            return Err(Errno::EINVAL.into());
-        };
-        if new != 0 {
+        let number = self.timer_file(descriptor)?;
+        if !new.is_null() {
             let copy = self.copy_of(descriptor)?;
-            self.machine.show_input(object, false, Some(copy.as_fd()));
+            self.machine.show_input(Object::Timer(number), false, Some(copy.as_fd()));
         }
         let clock = self.machine.timer_files.get(&number).copied();
         let clock = clock.filter(|_| flags & libc::TFD_TIMER_ABSTIME != 0);
-        self.exchange_setting(TimerId::Descriptor(number), clock, (new, old), Fraction::Nanos)
+        self.exchange_setting(TimerId::Descriptor(number), clock, (new, old))
     }
 
     pub(super) fn read_timer_file(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         number: u32,
         buffers: &Buffers,
     ) -> Served {
@@ -188,14 +245,19 @@ impl Call<'_, '_> {
         value(size_of::<u64>())
     }
 
-    /// `event` points to a `sigevent`: a value, a signal, the way to notify, and a thread.
-    pub(super) fn create_timer(&mut self, clock: c_int, event: u64, result: u64) -> Served {
+    /// `event` has a value, a signal, the way to notify, and a thread.
+    pub(super) fn create_timer(
+        &mut self,
+        clock: c_int,
+        event: Pointer<libc::sigevent>,
+        result: Pointer<c_int>,
+    ) -> Served {
         let clock = clock_kind(clock)?;
         let timers = &mut self.machine.process(self.process).timers;
         let number = timers.last().map_or(0, |(last, _)| last + 1);
         let origin = Origin { code: libc::SI_TIMER, sender: number, value: number as u64 };
         let mut notification = Some(Notification { signal: libc::SIGALRM, thread: None, origin });
-        if event != 0 {
+        if !event.is_null() {
             let bytes = self.memory.read(event, 20)?;
             let [signal, way, thread] =
                 [8, 12, 16].map(|offset| u32_at(&bytes, offset).cast_signed());
@@ -223,21 +285,25 @@ impl Call<'_, '_> {
         DONE
     }
 
+    pub(super) fn get_posix_timer(
+        &mut self,
+        number: i32,
+        result: TimerSetting<timespec>,
+    ) -> Served {
+        self.posix_timer(number)?;
+        self.report_setting(self.setting_of(TimerId::Posix(self.process, number)), result)
+    }
+
     pub(super) fn set_posix_timer(
         &mut self,
         number: i32,
         flags: c_int,
-        new: u64,
-        old: u64,
+        new: TimerSetting<timespec>,
+        old: TimerSetting<timespec>,
     ) -> Served {
         let clock = self.posix_timer(number)?.clock;
         let clock = (flags & libc::TIMER_ABSTIME != 0).then_some(clock);
-        self.exchange_setting(
-            TimerId::Posix(self.process, number),
-            clock,
-            (new, old),
-            Fraction::Nanos,
-        )
+        self.exchange_setting(TimerId::Posix(self.process, number), clock, (new, old))
     }
 
     fn posix_timer(&mut self, number: i32) -> Result<&PosixTimer, Errno> {

@@ -4,26 +4,28 @@
 //!   read · readv · recvmsg · …  ──▶ a `Transfer` ──▶ a file · a pipe · a socket · a timer · the output
 //! ```
 
-use super::prelude::*;
+use super::{
+    arguments::{Argument, ResultBuffer},
+    prelude::*,
+};
 use crate::linux::tracer::output::{OUTPUT_BYTES_MAX, Stream};
 use std::mem::offset_of;
 
 /// The arguments of a call that reads or writes.
 pub(super) struct Transfer {
-    pub(super) descriptor: u64,
+    pub(super) descriptor: Fd,
     pub(super) buffers: Buffers,
-    /// The address of the array of buffers, if the call takes one.
-    pub(super) array: Option<u64>,
+    /// The array of buffers, if the call takes one.
+    pub(super) array: Option<Pointer<libc::iovec>>,
     /// `None` for the file's position.
     pub(super) offset: Option<u64>,
     /// Those of `pwritev2`, such as `RWF_DSYNC`.
     pub(super) file_flags: c_int,
     /// Those of a call for sockets, such as `MSG_PEEK`.
     pub(super) socket_flags: c_int,
-    /// The address of its `msghdr`.
-    pub(super) header: Option<u64>,
-    /// The buffer for the peer's address, and the address of its length. Either may be null.
-    pub(super) peer: (u64, u64),
+    pub(super) header: Option<Pointer<libc::msghdr>>,
+    /// For the peer's address.
+    pub(super) peer: ResultBuffer,
     pub(super) has_control_data: bool,
 }
 
@@ -31,24 +33,24 @@ impl Call<'_, '_> {
     #[expect(non_upper_case_globals, reason = "the names of the C library")]
     pub(super) fn transfer(&self) -> Result<Transfer, Errno> {
         use libc::*;
-        let [descriptor, address, count, fourth, fifth, sixth] = self.arguments;
+        let [descriptor, address, count, fourth, fifth, sixth] = self.arguments.map(Argument);
         let mut transfer = Transfer {
-            descriptor,
-            buffers: Buffers::one(address, count),
+            descriptor: descriptor.into(),
+            buffers: Buffers::one(address, count.into()),
             array: None,
             offset: None,
             file_flags: 0,
             socket_flags: 0,
             header: None,
-            peer: (0, 0),
+            peer: ResultBuffer::NONE,
             has_control_data: false,
         };
         match self.number {
             SYS_read | SYS_write => {}
-            SYS_pread64 | SYS_pwrite64 => transfer.offset = Some(fourth),
+            SYS_pread64 | SYS_pwrite64 => transfer.offset = Some(fourth.into()),
             SYS_recvfrom | SYS_sendto => {
-                transfer.socket_flags = fourth as c_int;
-                transfer.peer = (fifth, sixth);
+                transfer.socket_flags = fourth.into();
+                transfer.peer = ResultBuffer::of(fifth, sixth);
             }
             SYS_recvmsg | SYS_sendmsg => {
                 let &[name, _, array, length, _, control_length] =
@@ -57,19 +59,23 @@ impl Call<'_, '_> {
                     unreachable!("six words were read")
                 };
                 transfer.buffers = self.memory.read_buffers(array, length)?;
-                transfer.socket_flags = count as c_int;
-                transfer.header = Some(address);
-                transfer.peer = (name, address + offset_of!(msghdr, msg_namelen) as u64);
+                transfer.socket_flags = count.into();
+                let header = Pointer::from(address);
+                transfer.header = Some(header);
+                transfer.peer = ResultBuffer {
+                    bytes: Pointer::to(name),
+                    length: header.field(offset_of!(msghdr, msg_namelen)),
+                };
                 transfer.has_control_data = control_length > 0;
             }
             number => {
-                transfer.buffers = self.memory.read_buffers(address, count)?;
-                transfer.array = Some(address);
+                transfer.buffers = self.memory.read_buffers(address, count.into())?;
+                transfer.array = Some(address.into());
                 let has_flags = [SYS_preadv2, SYS_pwritev2].contains(&number);
                 let uses_position =
-                    [SYS_readv, SYS_writev].contains(&number) || has_flags && fourth == u64::MAX;
-                transfer.offset = (!uses_position).then_some(fourth);
-                transfer.file_flags = if has_flags { sixth as c_int } else { 0 };
+                    [SYS_readv, SYS_writev].contains(&number) || has_flags && fourth.0 == u64::MAX;
+                transfer.offset = (!uses_position).then_some(fourth.into());
+                transfer.file_flags = if has_flags { sixth.into() } else { 0 };
             }
         }
         Ok(transfer)
@@ -89,8 +95,7 @@ impl Call<'_, '_> {
         if self.is_socket_call() && !is_socket { Err(Errno::ENOTSOCK) } else { Ok(()) }
     }
 
-    pub(super) fn read(&mut self) -> Served {
-        let descriptor = self.arguments[0];
+    pub(super) fn read(&mut self, descriptor: Fd) -> Served {
         let kind = self.kind(descriptor)?;
         match kind {
             Kind::File(key) => {
@@ -115,8 +120,8 @@ impl Call<'_, '_> {
         }
     }
 
-    pub(super) fn write(&mut self) -> Served {
-        let kind = self.kind(self.arguments[0])?;
+    pub(super) fn write(&mut self, descriptor: Fd) -> Served {
+        let kind = self.kind(descriptor)?;
         let transfer = self.transfer()?;
         match kind {
             Kind::File(key) if !self.is_socket_call() => return self.write_file(key, &transfer),

@@ -12,7 +12,7 @@ use crate::linux::kernel::processes::Credentials;
 /// The argument that leaves an id as it is.
 const UNCHANGED: u32 = u32::MAX;
 /// `_LINUX_CAPABILITY_VERSION_3`, whose data are six words of 32 bits.
-const CAPABILITIES: (u32, usize) = (0x2008_0522, 24);
+const CAPABILITIES_VERSION: u32 = 0x2008_0522;
 
 #[derive(Clone, Copy)]
 pub(super) enum Identity {
@@ -34,15 +34,19 @@ impl Call<'_, '_> {
         (self.credentials(Identity::User)[1], self.credentials(Identity::Group)[1])
     }
 
-    pub(super) fn get_credentials(&mut self, identity: Identity, addresses: [u64; 3]) -> Served {
+    pub(super) fn get_credentials(
+        &mut self,
+        identity: Identity,
+        addresses: [Pointer<u32>; 3],
+    ) -> Served {
         for (address, id) in addresses.into_iter().zip(*self.credentials(identity)) {
             self.memory.write_u32(address, id)?;
         }
         DONE
     }
 
-    pub(super) fn set_credentials(&mut self, identity: Identity, ids: [u64; 3]) -> Served {
-        for (current, new) in self.credentials(identity).iter_mut().zip(ids.map(|id| id as u32)) {
+    pub(super) fn set_credentials(&mut self, identity: Identity, ids: [u32; 3]) -> Served {
+        for (current, new) in self.credentials(identity).iter_mut().zip(ids) {
             if new != UNCHANGED {
                 *current = new;
             }
@@ -56,13 +60,16 @@ impl Call<'_, '_> {
     }
 
     /// A process has no capabilities.
-    pub(super) fn get_capabilities(&mut self, header: u64, data: u64) -> Served {
-        let (version, length) = CAPABILITIES;
-        if self.memory.read_u32(header)? == version {
-            self.memory.write_if_asked(data, &vec![0; length])?;
+    pub(super) fn get_capabilities(
+        &mut self,
+        header: Pointer<u32>,
+        data: Pointer<[u32; 6]>,
+    ) -> Served {
+        if self.memory.read_u32(header)? == CAPABILITIES_VERSION {
+            self.memory.write_if_asked(data, &structure!([u32; 6] {}))?;
             return DONE;
         }
-        self.memory.write_u32(header, version)?;
-        if data == 0 { DONE } else { Err(Errno::EINVAL.into()) }
+        self.memory.write_u32(header, CAPABILITIES_VERSION)?;
+        if data.is_null() { DONE } else { Err(Errno::EINVAL.into()) }
     }
 }

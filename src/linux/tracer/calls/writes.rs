@@ -19,11 +19,7 @@ use crate::{
     },
     linux::tracer::{descriptors::Description, folder::unmodelled, inodes::FileKey},
 };
-use std::{
-    fs::File,
-    os::{fd::RawFd, unix::fs::FileExt as _},
-    path::Path,
-};
+use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
 /// Returns what a write syncs besides its pages, if it syncs, by the flags of its descriptor and its own.
 fn sync_scope(flags: c_int, write_flags: c_int) -> Option<SyncScope> {
@@ -40,7 +36,7 @@ struct Recorded {
 }
 
 impl Call<'_, '_> {
-    pub(super) fn read_file(&mut self, descriptor: u64, key: FileKey) -> Served {
+    pub(super) fn read_file(&mut self, descriptor: Fd, key: FileKey) -> Served {
         if self.files.is_inherited(key) {
             let action = "has read what an earlier boot wrote to";
             return Err(self.files.escaped(action, &self.target(descriptor)?).into());
@@ -62,8 +58,7 @@ impl Call<'_, '_> {
         if DISK_BYTES_MAX < write.buffers.length() as u64 {
             return Err(unmodelled(CallError::TooLarge).into());
         }
-        let Description { position, flags } =
-            Description::of(self.memory.0, write.descriptor as RawFd)?;
+        let Description { position, flags } = self.description(write.descriptor)?;
         let bytes = self.memory.gather(&write.buffers)?;
         let has_invalid_offset = write.offset.is_some_and(|offset| offset.cast_signed() < 0);
         if flags & libc::O_ACCMODE == libc::O_RDONLY || has_invalid_offset || bytes.is_empty() {
@@ -85,7 +80,10 @@ impl Call<'_, '_> {
         // After a failed sync the bytes are in the page cache, but the position stays.
         if synced.is_err() && self.checks_syncs() {
             let whence = libc::SEEK_SET as u64;
-            self.run_other(libc::SYS_lseek, [write.descriptor, position, whence, 0, 0, 0])?;
+            self.run_other(
+                libc::SYS_lseek,
+                [write.descriptor.argument(), position, whence, 0, 0, 0],
+            )?;
         }
         synced.and(value(result))
     }
@@ -93,7 +91,7 @@ impl Call<'_, '_> {
     /// Repeats a write on the simulated disk, and then its sync if it has a scope.
     fn record_write(
         &mut self,
-        (descriptor, key): (u64, FileKey),
+        (descriptor, key): (Fd, FileKey),
         (path, offset, bytes): (String, u64, Vec<u8>),
         scope: Option<SyncScope>,
     ) -> Result<Recorded, Failure> {
@@ -114,7 +112,7 @@ impl Call<'_, '_> {
     /// Writes bytes that the tracer has copied, and counts those that the disk has taken.
     pub(super) fn write_copied(
         &mut self,
-        (descriptor, key): (u64, FileKey),
+        (descriptor, key): (Fd, FileKey),
         offset: u64,
         bytes: &[u8],
     ) -> Result<usize, Failure> {
@@ -122,7 +120,7 @@ impl Call<'_, '_> {
         self.note_write(key, &target);
         let mut recorded = Recorded { short_count: None, synced: Ok(()) };
         if let Some((path, _)) = self.files.folder.traced_file(&target) {
-            let scope = sync_scope(Description::of(self.memory.0, descriptor as RawFd)?.flags, 0);
+            let scope = sync_scope(self.description(descriptor)?.flags, 0);
             recorded =
                 self.record_write((descriptor, key), (path, offset, bytes.to_vec()), scope)?;
         }
@@ -145,7 +143,7 @@ impl Call<'_, '_> {
         Ok(result)
     }
 
-    pub(super) fn truncate_descriptor(&mut self, descriptor: u64, length: u64) -> Served {
+    pub(super) fn truncate_descriptor(&mut self, descriptor: Fd, length: u64) -> Served {
         let target = self.target(descriptor)?;
         self.files.folder.trace_maps_before_change(self.disk)?;
         let result = self.run()?;
@@ -182,7 +180,7 @@ impl Call<'_, '_> {
     /// The real file only gets the length, so that the reserved space takes no memory.
     pub(super) fn allocate(
         &mut self,
-        descriptor: u64,
+        descriptor: Fd,
         mode: c_int,
         (offset, length): (u64, u64),
     ) -> Served {
@@ -194,7 +192,7 @@ impl Call<'_, '_> {
             return Ok(Reply::Pass);
         }
         // Version 6 allocates through any descriptor.
-        let access = Description::of(self.memory.0, descriptor as RawFd)?.flags & libc::O_ACCMODE;
+        let access = self.description(descriptor)?.flags & libc::O_ACCMODE;
         if access == libc::O_RDONLY && self.machine.model != KernelModel::Version6 {
             return Err(Errno::EBADF.into());
         }
@@ -211,7 +209,7 @@ impl Call<'_, '_> {
     }
 
     /// `POSIX_FADV_DONTNEED`. The length 0 stands for the rest of the file.
-    pub(super) fn drop_cache(&mut self, descriptor: u64, (offset, length): (u64, u64)) -> Served {
+    pub(super) fn drop_cache(&mut self, descriptor: Fd, (offset, length): (u64, u64)) -> Served {
         let result = self.run()?;
         if result != 0 {
             return value(result);
@@ -232,15 +230,14 @@ impl Call<'_, '_> {
     }
 
     /// Notes a writable shared map. Stores to it make no call, so its pages are compared instead.
-    pub(super) fn map(&mut self, descriptor: u64, protection: c_int, flags: c_int) -> Served {
+    pub(super) fn map(&mut self, descriptor: Fd, protection: c_int, flags: c_int) -> Served {
         let is_shared = flags & libc::MAP_SHARED != 0;
         if !is_shared && !self.files.has_inherited_files() {
             return Ok(Reply::Pass);
         }
         let Kind::File(key) = self.kind(descriptor)? else { return Ok(Reply::Pass) };
         if is_shared {
-            let access =
-                Description::of(self.memory.0, descriptor as RawFd)?.flags & libc::O_ACCMODE;
+            let access = self.description(descriptor)?.flags & libc::O_ACCMODE;
             *self.machine.read_only_maps.entry_or_default(key) |= access == libc::O_RDONLY;
         }
         if is_shared && protection & libc::PROT_WRITE != 0 {
