@@ -290,7 +290,8 @@ corrections! {
 
         /// The kernel follows what was measured on Linux: the seed sizes the buffers of TCP and picks
         /// among listeners, a closed connection holds its port, a waiting call keeps its open file,
-        /// calls copy between descriptors, and direct I/O must be aligned. A preparation's temporary
+        /// calls copy between descriptors, and direct I/O must be aligned. A listener's queue has
+        /// a limit, a file has three times, and locks report a deadlock. A preparation's temporary
         /// files stay.
         MeasuredKernel,
     }

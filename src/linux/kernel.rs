@@ -43,7 +43,7 @@ use rand_chacha::{
 };
 use scheduler::{CallClass, Scheduler, Turn};
 use segments::Segments;
-use sockets::{Sockets, choices::Choices};
+use sockets::{SocketId, Sockets, choices::Choices};
 use stalls::Mode;
 use std::time::Duration;
 use timers::{TimerId, Timers};
@@ -136,12 +136,28 @@ impl Kernel {
     }
 
     /// Sets the time of day so many nanoseconds ahead of the true one. The waits for a time of day follow.
-    pub(crate) fn set_clock_offset(&mut self, nanos: i64) {
+    /// Returns the timers that report the jump.
+    pub(crate) fn set_clock_offset(&mut self, nanos: i64) -> Vec<TimerId> {
         let jump = self.clock.set_offset(nanos);
-        if !jump.is_none() {
-            self.scheduler.follow_jump(jump);
-            self.timers.follow_jump(jump);
+        if jump.is_none() {
+            return Vec::new();
         }
+        self.scheduler.follow_jump(jump);
+        self.timers.follow_jump(jump)
+    }
+
+    /// Starts the timer of a socket on loopback whose listener has had no room. Call it after `connect`.
+    pub(crate) fn schedule_retry(&mut self, socket: SocketId) {
+        let timer = TimerId::Connection(socket);
+        match self.sockets.retry_wait(socket) {
+            None => self.timers.remove(timer),
+            wait => self.timers.set(timer, wait, Duration::ZERO, self.clock.uptime()),
+        }
+    }
+
+    pub(crate) fn retry_connection(&mut self, socket: SocketId) {
+        self.sockets.retry_connection(socket);
+        self.schedule_retry(socket);
     }
 
     /// Returns the length of a thread's wait that begins now, and ends when a clock reads `deadline`.

@@ -106,7 +106,7 @@ impl SegmentType {
             Body::Window(_) => Self::Window,
             Body::Reset => Self::Reset,
             Body::Probe | Body::ProbeAnswer => Self::Keepalive,
-            Body::Acknowledgement(_) => Self::Acknowledgement,
+            Body::Acknowledgement(_) | Body::Overflow => Self::Acknowledgement,
         }
     }
 }

@@ -62,6 +62,10 @@ static void metadata(void) {
     futimens(file, (struct timespec[]){{5, 0}, {7, 0}});
     statx(AT_FDCWD, "file", 0, STATX_BASIC_STATS, &extended);
     SHOW(extended.stx_mtime.tv_sec);
+    SHOW(extended.stx_atime.tv_sec);
+    SHOW(extended.stx_ctime.tv_sec >= after.st_mtime);
+    fstat(file, &before), usleep(30000), link("file", "second"), fstat(file, &after), unlink("second");
+    SHOW(memcmp(&before.st_ctim, &after.st_ctim, sizeof after.st_ctim) != 0 && after.st_mtime == 7);
     SHOW(extended.stx_size);
     SHOW(extended.stx_mode);
     SHOW(stat("file/inner", &after));

@@ -185,6 +185,40 @@ static void locks(void) {
     unlink("lock");
 }
 
+static int lock_byte(int file, int offset) {
+    return fcntl(file, F_SETLKW, &(struct flock){.l_type = F_WRLCK, .l_start = offset, .l_len = 1});
+}
+
+// Either process may be the one that closes the cycle.
+static void a_deadlock_of_locks(void) {
+    int ends[2], file = open("lock", O_CREAT | O_RDWR, 0600);
+    pipe(ends), lock_byte(file, 0);
+    pid_t child = fork();
+    if (child == 0) {
+        lock_byte(file, 1), write(ends[1], "", 1);
+        _exit(lock_byte(file, 0) < 0 && errno == EDEADLK);
+    }
+    read(ends[0], buffer, 1);
+    int deadlocks = lock_byte(file, 1) < 0 && errno == EDEADLK;
+    close(file), unlink("lock");
+    deadlocks += status_of(child) >> 8;
+    SHOW(deadlocks);
+}
+
+static void *accept_later(void *listener) { return usleep(50000), (void *)(long)accept((long)listener, NULL, NULL); }
+
+static void a_full_queue(void) {
+    struct sockaddr_un address = {AF_UNIX, "queue"};
+    int listener = socket(AF_UNIX, SOCK_STREAM, 0);
+    bind(listener, (void *)&address, sizeof address), listen(listener, 1);
+    for (int index = 0; index < 3; index++) {
+        SHOW(connect(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0), (void *)&address, sizeof address));
+    }
+    start(accept_later, listener);
+    SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), (void *)&address, sizeof address));
+    unlink("queue");
+}
+
 int main(void) {
     RUN(pipes);
     RUN(read_more_than_fits);
@@ -193,4 +227,6 @@ int main(void) {
     RUN(unix_sockets);
     RUN(select_and_eventfd);
     RUN(locks);
+    RUN(a_full_queue);
+    RUN(a_deadlock_of_locks);
 }

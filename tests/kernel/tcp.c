@@ -302,6 +302,43 @@ static void copies_by_the_kernel(void) {
     unlink("file");
 }
 
+static void a_full_queue(void) {
+    int clients[3];
+    listener = bound_socket();
+    listen(listener, 1);
+    for (int index = 0; index < 3; index++) dial(clients[index] = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0));
+    SHOW(events(clients[1], POLLOUT));
+    SHOW(events(clients[2], 0));
+    SHOW(dial(clients[2]));
+    SHOW(write(clients[2], "x", 1));
+    accept(listener, NULL, NULL);
+    SHOW(events(clients[2], POLLOUT));
+    dial(client = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0));
+    close(listener);
+    SHOW((events(client, POLLOUT), pending_error(client)));
+}
+
+static int next_events(int instance, int timeout_ms) {
+    struct epoll_event event = {0};
+    epoll_wait(instance, &event, 1, timeout_ms);
+    return event.events;
+}
+
+static void epoll_before_and_between_connections(void) {
+    int instance = epoll_create1(0);
+    listener = bound_socket(), client = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    epoll_ctl(instance, EPOLL_CTL_ADD, client, &(struct epoll_event){EPOLLIN | EPOLLET});
+    SHOW(next_events(instance, 0));
+    SHOW(next_events(instance, 0));
+    epoll_ctl(instance, EPOLL_CTL_MOD, client, &(struct epoll_event){EPOLLOUT});
+    SHOW(next_events(instance, 0));
+    dial(client), events(client, POLLOUT);
+    SHOW(dial(client));
+    listen(listener, 8), dial(client);
+    SHOW(next_events(instance, 2000));
+    SHOW(epoll_ctl(instance, EPOLL_CTL_DEL, client, NULL));
+}
+
 int main(void) {
     RUN(partial_reads);
     RUN(backpressure);
@@ -319,4 +356,6 @@ int main(void) {
     RUN(a_reset_follows_the_last_bytes);
     RUN(status);
     RUN(copies_by_the_kernel);
+    RUN(a_full_queue);
+    RUN(epoll_before_and_between_connections);
 }

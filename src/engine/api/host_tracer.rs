@@ -187,6 +187,8 @@ pub(crate) enum Body {
     ProbeAnswer,
     /// The segment with this offset, which was sent again, has arrived.
     Acknowledgement(u64),
+    /// A listener's queue is full. Linux sends nothing, so the client takes its request for lost.
+    Overflow,
 }
 
 impl Segment {

@@ -46,8 +46,20 @@ pub(crate) struct PreparedFolder {
 )]
 pub(crate) struct Attributes {
     pub(crate) mode: u32,
-    /// Since 1970.
-    pub(crate) modified: Duration,
+    pub(crate) times: FileTimes,
     /// Its inode, as the program sees it.
     pub(crate) number: u64,
+}
+
+/// The times of a file, since 1970.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    expect(dead_code, reason = "only Linux on x86-64 has a tracer")
+)]
+pub(crate) struct FileTimes {
+    pub(crate) accessed: Duration,
+    pub(crate) modified: Duration,
+    /// Of its content, its names or its attributes.
+    pub(crate) changed: Duration,
 }

@@ -9,10 +9,9 @@
 //!
 //! No address leads out of the simulation. The tracer shows each socket's `Readiness` on a real descriptor, so
 //! that `poll` and `epoll` need no imitation.
-//!
-//! Limits: a listener's queue has no limit.
 
 pub(crate) mod address;
+mod backlog;
 pub(crate) mod choices;
 mod remote;
 pub(crate) mod status;
@@ -27,7 +26,7 @@ use crate::{
     base::table::{Set, Table},
     engine::api::host_tracer::ConnectionId,
 };
-use address::{Address, Host};
+use address::{Address, Host, UnixName};
 use choices::Choices;
 use std::{collections::VecDeque, net::SocketAddr, ops::RangeInclusive};
 use stream::{Peer, Stream};
@@ -77,6 +76,8 @@ enum State {
     Listening(VecDeque<SocketId>),
     /// It waits for another host.
     Connecting(ConnectionId),
+    /// A listener on loopback has had no room, at the first request and at so many further ones.
+    Retrying(u32),
     Connected(Stream),
     /// A Unix connection, which Linux carries.
     Joined,
@@ -107,6 +108,8 @@ pub(crate) struct Socket {
     pub(crate) process: Option<Id>,
     pub(crate) peer_process: Option<Id>,
     state: State,
+    /// The argument of `listen`.
+    backlog: usize,
     attempt: Attempt,
     error: Option<Error>,
     arrivals: u64,
@@ -143,6 +146,10 @@ pub(crate) struct Sockets {
 impl Socket {
     pub(crate) fn is_listening(&self) -> bool {
         matches!(self.state, State::Listening(_))
+    }
+
+    fn is_connecting(&self) -> bool {
+        matches!(self.state, State::Connecting(_) | State::Retrying(_))
     }
 
     pub(crate) fn is_joined(&self) -> bool {
@@ -222,6 +229,7 @@ impl Sockets {
             process: None,
             peer_process: None,
             state,
+            backlog: 0,
             attempt: Attempt::None,
             error: None,
             arrivals: 0,
@@ -229,6 +237,10 @@ impl Sockets {
         self.created += 1;
         self.table.insert(SocketId(self.created), socket);
         SocketId(self.created)
+    }
+
+    pub(crate) fn is_open(&self, id: SocketId) -> bool {
+        self.table.contains_key(&id)
     }
 
     pub(crate) fn get(&self, id: SocketId) -> &Socket {
@@ -273,6 +285,16 @@ impl Sockets {
         Ok(())
     }
 
+    /// Gives a Unix socket without a name an abstract one of five hexadecimal digits.
+    pub(crate) fn bind_to_free_name(&mut self, id: SocketId) {
+        let mut number = id.0;
+        while self.get(id).local.is_none() {
+            let key = format!("\0{:05x}", number % (1 << 20)).into_bytes();
+            _ = self.bind(id, Address::Unix(UnixName { written: key.clone(), key, file: None }));
+            number += 1;
+        }
+    }
+
     fn free_port(&mut self, held: &Set<u16>) -> Result<u16, Error> {
         let count = EPHEMERAL_PORTS.len() as u32;
         for _ in 0..count {
@@ -287,7 +309,8 @@ impl Sockets {
     }
 
     /// The socket must have an address.
-    pub(crate) fn listen(&mut self, id: SocketId) -> Result<(), Error> {
+    pub(crate) fn listen(&mut self, id: SocketId, backlog: u32) -> Result<(), Error> {
+        self.get_mut(id).backlog = backlog::BACKLOG_MAX.min(backlog as usize);
         let socket = self.get(id);
         let address = match (&socket.state, &socket.local) {
             (State::Listening(_), _) => return Ok(()),
@@ -332,7 +355,16 @@ impl Sockets {
             return self.connect_to_host(id, ip).map(|()| None);
         }
         let listener = self.listener_at(&address, id.0).ok_or(Error::ConnectionRefused)?;
+        let is_full = self.is_full(listener);
+        if is_full && !self.get(id).is_tcp() {
+            return Err(Error::WouldBlock);
+        }
         self.aim(id, address)?;
+        if is_full {
+            self.get_mut(id).state = State::Retrying(0);
+            self.changed.insert(id);
+            return Ok(None);
+        }
         Ok(Some(self.establish(id, listener)))
     }
 
@@ -438,7 +470,9 @@ impl Sockets {
         let socket = self.get_mut(id);
         match (socket.attempt, &socket.state) {
             (Attempt::Abandoned, _) => return Some(Err(Error::Invalid)),
-            (_, State::Connecting(_)) => return Some(Err(Error::AlreadyConnecting)),
+            (_, State::Connecting(_) | State::Retrying(_)) => {
+                return Some(Err(Error::AlreadyConnecting));
+            }
             (_, State::Failed) | (Attempt::Unreported, _) => socket.attempt = Attempt::None,
             (Attempt::None, _) => return None,
         }
@@ -516,7 +550,7 @@ impl Sockets {
         let idle = Readiness { arrivals: socket.arrivals, has_error, ..Readiness::default() };
         Some(match &socket.state {
             State::Unconnected | State::Joined => Readiness { is_writable: true, ..idle },
-            State::Connecting(_) => idle,
+            State::Connecting(_) | State::Retrying(_) => idle,
             State::Listening(queue) => Readiness { has_input: !queue.is_empty(), ..idle },
             State::Messages(messages) => {
                 Readiness { has_input: !messages.is_empty(), is_writable: true, ..idle }

@@ -19,7 +19,7 @@ mod connection;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use connection::{Keepalive, Timeouts};
+pub(crate) use connection::{CONNECT_RETRIES, Keepalive, Timeouts};
 
 use super::Error;
 use crate::{
@@ -48,6 +48,15 @@ pub(crate) enum Notice {
     /// The window has grown.
     Room,
     Failed(Error),
+}
+
+/// What a request to connect finds at its destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Port {
+    Closed,
+    Listening,
+    /// The queue of its listener has no room.
+    Full,
 }
 
 #[derive(Default)]
@@ -172,14 +181,19 @@ impl Tcp {
         self.update(id, |connection, _| connection.timeouts = timeouts);
     }
 
-    /// Handles a segment that has arrived. `is_listening` is about its destination.
-    pub(crate) fn receive(&mut self, segment: &Segment, is_listening: bool) {
+    /// Handles a segment that has arrived.
+    pub(crate) fn receive(&mut self, segment: &Segment, port: Port) {
         let id = segment.connection;
         if self.connections.contains_key(&id) {
             return self.update(id, |connection, now| connection.receive(segment, now));
         }
         let addresses = (segment.to, segment.from);
-        let is_accepted = segment.body == Body::Connect && is_listening;
+        if segment.body == Body::Connect && port == Port::Full {
+            let mut connection = Connection::new(id, addresses, Phase::Ended);
+            connection.turn_away(segment, self.now);
+            return self.outgoing.append(&mut connection.outgoing);
+        }
+        let is_accepted = segment.body == Body::Connect && port == Port::Listening;
         // A refusal is remembered, so that a copy of the request finds no later listener.
         let phase = if is_accepted { Phase::Open } else { Phase::Ended };
         self.connections.insert(id, Connection::new(id, addresses, phase));

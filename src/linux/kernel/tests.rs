@@ -156,7 +156,7 @@ fn address(text: &str) -> Address {
 fn listen(kernel: &mut Kernel, family: Family, text: &str) -> Result<SocketId, Error> {
     let socket = kernel.sockets.open(family, Transport::Stream);
     kernel.sockets.bind(socket, address(text))?;
-    kernel.sockets.listen(socket).map(|()| socket)
+    kernel.sockets.listen(socket, 8).map(|()| socket)
 }
 
 fn connect(kernel: &mut Kernel, text: &str) -> Result<(SocketId, SocketId), Error> {

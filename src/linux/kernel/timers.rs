@@ -4,7 +4,7 @@
 //!   set ──▶ expires ──▶ the tracer sends its signal, or makes its descriptor readable
 //! ```
 
-use super::{Id, clock::Jump};
+use super::{Id, clock::Jump, sockets::SocketId};
 use crate::base::table::Table;
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ pub(crate) enum TimerId {
     /// The timer of a process with this number.
     Posix(Id, i32),
     Descriptor(u32),
+    /// A socket on loopback repeats its request to connect.
+    Connection(SocketId),
 }
 
 /// A setting as `itimerspec` has it. A timer with no time left is off.
@@ -30,6 +32,9 @@ struct Timer {
     interval: Duration,
     /// Whether it expires at a time of day, which a jump of the clock moves.
     follows_time_of_day: bool,
+    /// Whether such a jump makes its next read fail, and whether one has occurred.
+    reports_jumps: bool,
+    has_jumped: bool,
     /// The expirations that the program has not read.
     count: u64,
 }
@@ -55,10 +60,25 @@ impl Timers {
         self.0.get_mut(&id).expect("the timer is set").follows_time_of_day = true;
     }
 
-    pub(super) fn follow_jump(&mut self, jump: Jump) {
-        for timer in self.0.values_mut().filter(|timer| timer.follows_time_of_day) {
+    /// Call it after `tie_to_time_of_day`, for `TFD_TIMER_CANCEL_ON_SET`.
+    pub(crate) fn report_jumps(&mut self, id: TimerId) {
+        self.0.get_mut(&id).expect("the timer is set").reports_jumps = true;
+    }
+
+    /// Returns the timers that report the jump.
+    pub(super) fn follow_jump(&mut self, jump: Jump) -> Vec<TimerId> {
+        let mut reporting = Vec::new();
+        for (id, timer) in self.0.iter_mut().filter(|(_, timer)| timer.follows_time_of_day) {
             timer.expires_at = timer.expires_at.map(|time| jump.shift(time));
+            timer.has_jumped = timer.reports_jumps;
+            reporting.extend(timer.has_jumped.then_some(*id));
         }
+        reporting
+    }
+
+    /// Returns whether a timer has a jump to report, since the last call.
+    pub(crate) fn take_jump(&mut self, id: TimerId) -> bool {
+        self.0.get_mut(&id).is_some_and(|timer| std::mem::take(&mut timer.has_jumped))
     }
 
     pub(crate) fn setting(&self, id: TimerId, now: Duration) -> Setting {

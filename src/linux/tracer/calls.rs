@@ -15,10 +15,12 @@ mod copies;
 mod descriptors;
 mod direct_io;
 mod dispatch;
+mod epoll;
 mod futexes;
 mod heap;
 mod interfaces;
 mod locations;
+mod locks;
 mod metadata;
 mod names;
 mod options;
@@ -34,8 +36,11 @@ mod system;
 mod tcp_table;
 mod time;
 mod transfers;
+mod tuning;
 mod users;
 mod writes;
+
+pub(super) use tuning::Tuning;
 
 use super::{
     Disk, Halt,

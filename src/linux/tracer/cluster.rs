@@ -174,7 +174,7 @@ impl Host {
         match action {
             HostAction::Boot { files, draw } => self.boot(files, draw, now)?,
             HostAction::Run { holds_file_calls } => {
-                self.tracer.machine().kernel.set_clock_offset(clocks.offset);
+                self.tracer.machine().set_clock_offset(clocks.offset);
                 self.run(now.saturating_sub(self.booted_at), holds_file_calls, limit, disk)?;
             }
             HostAction::Input(line) => {

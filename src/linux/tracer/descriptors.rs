@@ -13,11 +13,12 @@ use super::{
     launch::FIRST_HIDDEN,
     output::{Output, Stream},
 };
-use crate::base::table::Table;
+use crate::{base::table::Table, linux::kernel::sockets::SocketId};
 use nix::{
     libc::{self, c_int},
     unistd::Pid,
 };
+use rustix::event::epoll;
 use std::{
     fs::{self, File},
     io::{self, ErrorKind, Read as _},
@@ -76,6 +77,18 @@ pub(super) struct Descriptor {
     pub(super) copy: Option<Rc<Held>>,
     /// The entries of a directory, as they were when it was last read from its start.
     pub(super) listing: Option<Rc<[Entry]>>,
+    /// The TCP sockets that an instance of `epoll` watches.
+    pub(super) registrations: Table<Fd, Registration>,
+    /// Whether the program has made a shared map of it.
+    pub(super) is_mapped: bool,
+    /// The number of the file system's failed syncs that its `syncfs` does not report.
+    pub(super) known_failures: u64,
+}
+
+pub(super) struct Registration {
+    pub(super) socket: SocketId,
+    pub(super) event: epoll::Event,
+    pub(super) has_reported_hangup: bool,
 }
 
 pub(super) type Descriptors = Table<Fd, Descriptor>;
@@ -97,7 +110,14 @@ pub(super) fn link(thread: Pid, Fd(descriptor): Fd) -> PathBuf {
 
 impl Descriptor {
     pub(super) fn new(kind: Kind) -> Self {
-        Self { kind, copy: None, listing: None }
+        Self {
+            kind,
+            copy: None,
+            listing: None,
+            registrations: Table::new(),
+            is_mapped: false,
+            known_failures: 0,
+        }
     }
 
     /// Returns `None` if the descriptor is not open.

@@ -104,14 +104,13 @@ impl Files {
     }
 
     /// Returns the private place of a path. An entry of the machine is copied there, and keeps its
-    /// number and its time.
+    /// number and its times.
     pub(super) fn make_private(&mut self, path: &Path) -> io::Result<PathBuf> {
         let Ok(original) = path.symlink_metadata() else { return self.paths.make_room(path) };
         let private = self.paths.copy(path, &original)?;
         let key = FileKey::of(&private.symlink_metadata()?);
-        let number = self.inodes.number(FileKey::of(&original));
-        self.note_creation(key, self.inodes.modified(&original));
-        self.inodes.restore_number(key, number);
+        self.note_creation(key, self.inodes.times(&original).modified);
+        self.inodes.note_copy(key, &original);
         Ok(private)
     }
 
@@ -156,7 +155,8 @@ impl Files {
                 }
                 continue;
             };
-            self.note_creation(key, attributes.modified);
+            self.note_creation(key, attributes.times.modified);
+            self.inodes.set_times(key, attributes.times);
             // A file may have had both names, one after the other.
             if numbers.insert(attributes.number) {
                 self.inodes.restore_number(key, attributes.number);
@@ -191,9 +191,9 @@ impl Files {
             if mode & needed != needed {
                 fs::set_permissions(&path, Permissions::from_mode(mode | needed))?;
             }
-            let modified = self.inodes.modified(&metadata);
+            let times = self.inodes.times(&metadata);
             let number = self.inodes.number(FileKey::of(&metadata));
-            self.attributes.insert(name.to_owned(), Attributes { mode, modified, number });
+            self.attributes.insert(name.to_owned(), Attributes { mode, times, number });
         }
         self.special_files = self.folder.special_files()?;
         Ok(())

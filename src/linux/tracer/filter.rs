@@ -85,6 +85,7 @@ const TRAPPED: Calls = calls! {
     SYS_process_vm_writev SYS_personality SYS_unshare SYS_setns SYS_mount SYS_chroot
     SYS_userfaultfd SYS_perf_event_open SYS_bpf SYS_futex_waitv SYS_adjtimex SYS_clock_settime
     SYS_settimeofday SYS_keyctl SYS_add_key SYS_name_to_handle_at SYS_fanotify_init SYS_capset
+    SYS_sched_rr_get_interval
 };
 
 /// With these flags, a child would leave the tracer, its family or its namespaces.

@@ -15,6 +15,7 @@ use super::{
     Disk, Halt,
     affinity::Core,
     alarm::{Alarm, Ringing},
+    calls::Tuning,
     channels::{Channels, Object},
     control::{Control, Held},
     descriptors::{Descriptors, Fd, OpenFiles},
@@ -91,6 +92,8 @@ pub(super) struct PendingCall {
     pub(super) transferred: usize,
     /// The descriptor of a named pipe that waits for its writer.
     pub(super) opened: Option<Fd>,
+    /// The process that holds the lock for which `F_SETLKW` waits.
+    pub(super) lock_holder: Option<Id>,
     /// The child of a `vfork`.
     pub(super) child: Option<Id>,
     /// Whether it is a file call that was stalled or held, and whose host has not yet reported that.
@@ -110,6 +113,7 @@ pub(super) struct Thread {
     pub(super) clear_address: u64,
     /// The head of its list of robust futexes, or 0.
     pub(super) robust_list: u64,
+    pub(super) tuning: Tuning,
     was_spinning: bool,
     has_faulted: bool,
     /// The instructions that were emulated since its last call.
@@ -126,6 +130,7 @@ impl Thread {
             is_signalled: true,
             clear_address: 0,
             robust_list: 0,
+            tuning: Tuning::default(),
             was_spinning: false,
             has_faulted: false,
             emulations: 0,
@@ -392,9 +397,23 @@ impl Machine {
                 }
                 TimerId::Posix(process, number) => self.notify_of_timer(process, number)?,
                 TimerId::Descriptor(number) => self.show_input(Object::Timer(number), true, None),
+                TimerId::Connection(socket) => {
+                    self.kernel.retry_connection(socket);
+                    self.show_sockets(None);
+                }
             }
         }
         Ok(())
+    }
+
+    /// Sets the time of day so many nanoseconds ahead of the true one.
+    pub(super) fn set_clock_offset(&mut self, nanos: i64) {
+        for timer in self.kernel.set_clock_offset(nanos) {
+            let TimerId::Descriptor(number) = timer else {
+                unreachable!("only these report jumps")
+            };
+            self.show_input(Object::Timer(number), true, None);
+        }
     }
 
     /// Makes a timer or a signal file readable, or with a copy of its descriptor also unreadable.

@@ -5,8 +5,7 @@
 //! ```
 //!
 //! A description that is opened later starts with the file's mark, unless no sync has reported the error.
-//!
-//! Limits: `msync` and `syncfs` report only their own failure.
+//! `msync` reports to the description that was mapped, and `syncfs` the failures of all files.
 
 use super::inodes::FileKey;
 use crate::base::table::{Set, Table};
@@ -23,6 +22,8 @@ const MARK_MAX: u64 = 64;
 struct LatestError {
     mark: u64,
     is_reported: bool,
+    /// The mark of the mapped descriptions, for when their descriptors are closed.
+    mark_of_maps: u64,
 }
 
 #[derive(Default)]
@@ -30,6 +31,9 @@ pub(super) struct SyncErrors {
     errors: Table<FileKey, LatestError>,
     /// The files that were written since their last sync.
     dirty: Set<FileKey>,
+    /// The failures of all files, and how many of them a `syncfs` has reported.
+    failures: u64,
+    reported_failures: u64,
 }
 
 impl SyncErrors {
@@ -44,12 +48,14 @@ impl SyncErrors {
 
     pub(super) fn note_failure(&mut self, file: FileKey) {
         let error = self.errors.entry_or_default(file);
-        *error = LatestError { mark: error.mark % MARK_MAX + 1, is_reported: false };
+        *error = LatestError { mark: error.mark % MARK_MAX + 1, is_reported: false, ..*error };
+        self.failures += 1;
     }
 
     pub(super) fn note_sync_of_all(&mut self, has_failed: bool) {
         let dirty = std::mem::take(&mut self.dirty);
         if has_failed {
+            self.failures += 1;
             dirty.iter().for_each(|file| self.note_failure(*file));
         }
     }
@@ -59,6 +65,24 @@ impl SyncErrors {
         let error = self.errors.get_mut(&file)?;
         error.is_reported = true;
         Some(error.mark)
+    }
+
+    /// Returns whether a file has an error that its maps have not reported, and notes that they now have.
+    pub(super) fn report_to_maps(&mut self, file: FileKey) -> bool {
+        let Some(error) = self.errors.get_mut(&file) else { return false };
+        error.is_reported = true;
+        std::mem::replace(&mut error.mark_of_maps, error.mark) != error.mark
+    }
+
+    /// Counts the failures of all files, for a `syncfs` that is about to report them.
+    pub(super) fn report_all(&mut self) -> u64 {
+        self.reported_failures = self.failures;
+        self.failures
+    }
+
+    /// Counts the failures that the `syncfs` of a new description does not report, unless that is 0.
+    pub(super) fn first_known_failures(&self) -> Option<u64> {
+        Some(self.failures).filter(|count| 0 < *count && *count == self.reported_failures)
     }
 
     /// Returns the mark that a new description of a file starts with, unless that is 0.

@@ -158,3 +158,13 @@ fn a_shared_folder_must_exist() {
         assert_contains(&call(&folder, 2, &arguments), &[path, advice]);
     }
 }
+
+#[test]
+fn reading_a_changed_file_through_an_earlier_descriptor_is_inconclusive() {
+    let folder = with_command("outdated", "exec 3<file; mv file moved; $CHANGE; read -r _ <&3");
+    let script = folder.read("driver.sh");
+    folder.write("file", "old\n");
+    run(&folder, 0, 1, &["--set", "faults=[]"]);
+    folder.write("driver.sh", &script.replace("$CHANGE", "echo new >moved"));
+    assert_contains(&run(&folder, 3, 1, &[]), &["reads it through an earlier descriptor"]);
+}

@@ -123,6 +123,20 @@ fn a_jump_moves_only_the_time_of_day_of_its_server() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_jump_cancels_the_timer_that_has_asked_for_that() {
+    let folder = with_scripts(
+        "cancel",
+        "[ $SPLITBRAIN_NAME = db1 ] || exec sleep 1000; ./faults jump",
+        REMEMBER,
+    );
+    traced::compile(&folder, "kernel/faults.c");
+    run(&folder, 0, &[]);
+    let jump = r#"faults=[(id: "jump", when: At("500ms"), do: JumpClock(node: "db1", by: "-1s"))]"#;
+    assert_contains(&run(&folder, 1, &[jump]), &["Operation canceled"]);
+}
+
+#[test]
 fn what_only_handlers_can_do_is_refused_with_a_fix() {
     let folder = with_scripts("refused", IDLE, REMEMBER);
     let fault =

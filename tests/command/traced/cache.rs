@@ -1,10 +1,10 @@
-//! `POSIX_FADV_DONTNEED` after a failed sync.
+//! `POSIX_FADV_DONTNEED`, `msync` and `syncfs` after a failed sync.
 //!
 //! ```text
 //!   7 is synced ──▶ the sync of 8 fails ──▶ a restart reads 8 ──drops the cache──▶ reads 7
 //! ```
 
-use super::{run, with_driver};
+use super::{compile, run, with_driver};
 use crate::programs::assert_contains;
 
 const DROP: &str = "dd if=key0 iflag=nocache count=0";
@@ -45,4 +45,16 @@ fn a_page_that_was_written_again_stays_in_the_cache() {
 fn dropping_the_cache_in_the_request_of_the_failure_is_inconclusive() {
     let folder = with_driver("dropped_at_once", "", &overwrite(DROP));
     assert_contains(&run(&folder, 3, &FAILED_SYNC), &["drops a file's cache in the request"]);
+}
+
+#[test]
+fn msync_and_syncfs_report_the_failure_of_an_earlier_sync_once() {
+    let fail = r#"[ ! -f key0 ] || { "$home/faults" sync >"$home/observed"; echo err; continue; }"#;
+    let on_set = format!("{fail}; {}", overwrite(":"));
+    let folder = with_driver("earlier_failure", "", &on_set);
+    compile(&folder, "kernel/faults.c");
+    run(&folder, 0, &[&FAILED_SYNC[..], &["--share", "."]].concat());
+    let observed = folder.read("observed");
+    let fails: Vec<_> = observed.lines().map(|line| u8::from(line.ends_with("error"))).collect();
+    assert_eq!(fails, [1, 1, 0, 0, 1, 1, 0, 1, 0], "{observed}");
 }

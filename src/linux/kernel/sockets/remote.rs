@@ -12,7 +12,7 @@ use crate::{
     engine::api::host_tracer::{ConnectionId, Segment},
     linux::kernel::{
         Error,
-        tcp::{Notice, Timeouts},
+        tcp::{Notice, Port, Timeouts},
     },
 };
 use std::net::SocketAddr;
@@ -48,10 +48,6 @@ impl Sockets {
         self.tcp.set_window(connection, self.window(id));
     }
 
-    pub(super) fn is_connecting(&self, id: SocketId) -> bool {
-        matches!(self.get(id).state, State::Connecting(_))
-    }
-
     /// Call it after each change of a socket's options.
     pub(crate) fn apply_options(&mut self, id: SocketId, timeouts: Timeouts) {
         self.get_mut(id).options.timeouts = timeouts;
@@ -80,8 +76,13 @@ impl Sockets {
     }
 
     pub(crate) fn receive_segment(&mut self, segment: &Segment) {
-        let is_listening = self.listener_at(&Address::Ip(segment.to.into()), 0).is_some();
-        self.tcp.receive(segment, is_listening);
+        let port =
+            match self.listener_at(&Address::Ip(segment.to.into()), segment.connection.number) {
+                None => Port::Closed,
+                Some(listener) if self.is_full(listener) => Port::Full,
+                Some(_) => Port::Listening,
+            };
+        self.tcp.receive(segment, port);
         self.apply_notices();
     }
 

@@ -72,7 +72,9 @@ impl Sockets {
         let socket = self.get(id);
         let stream = match &socket.state {
             State::Connected(stream) => stream,
-            State::Connecting(_) => return socket.status_without_stream(TcpState::SynSent),
+            State::Connecting(_) | State::Retrying(_) => {
+                return socket.status_without_stream(TcpState::SynSent);
+            }
             State::Listening(queue) => {
                 let status = socket.status_without_stream(TcpState::Listen);
                 return Status { unread: queue.len(), ..status };

@@ -126,7 +126,7 @@ impl Sockets {
     /// Returns the number of bytes that it has taken.
     pub(crate) fn send(&mut self, id: SocketId, bytes: &[u8]) -> Result<usize, Error> {
         self.take_error(id)?;
-        if self.is_connecting(id) {
+        if self.get(id).is_connecting() {
             return Err(Error::WouldBlock);
         }
         let stream = self.stream(id).map_err(|_| Error::BrokenPipe)?;
@@ -173,7 +173,7 @@ impl Sockets {
 
     /// Returns up to `limit` bytes without removing them. None are returned at the end of the stream.
     pub(crate) fn peek(&mut self, id: SocketId, limit: usize) -> Result<Vec<u8>, Error> {
-        if self.is_connecting(id) {
+        if self.get(id).is_connecting() {
             return Err(Error::WouldBlock);
         }
         if matches!(self.get(id).state, State::Failed) {
@@ -231,11 +231,13 @@ impl Sockets {
         let socket = self.get_mut(id);
         if socket.attempt == Attempt::Unreported {
             let is_open = matches!(&socket.state, State::Connected(stream) if !stream.is_closed());
-            let has_ended = !is_open && !matches!(socket.state, State::Connecting(_));
+            let has_ended = !is_open && !socket.is_connecting();
             socket.attempt = if has_ended { Attempt::Abandoned } else { Attempt::None };
         }
-        if let State::Connecting(connection) = self.get(id).state {
-            self.detach(connection, true);
+        if self.get(id).is_connecting() {
+            if let State::Connecting(connection) = self.get(id).state {
+                self.detach(connection, true);
+            }
             self.fail_in_background(id, Error::ConnectionReset);
             return Ok(());
         }

@@ -18,7 +18,7 @@ use std::{
 
 /// The first wait before a retransmission, and the number of them after which Linux gives up.
 const DATA_RETRIES: (Duration, u32) = (Duration::from_millis(200), 15);
-const CONNECT_RETRIES: (Duration, u32) = (Duration::from_secs(1), 6);
+pub(crate) const CONNECT_RETRIES: (Duration, u32) = (Duration::from_secs(1), 6);
 const RETRANSMISSION_WAIT_MAX: Duration = Duration::from_secs(120);
 /// A writer needs a third of the window, so the reader may keep less than that to itself.
 const UNANNOUNCED_BYTES_MAX: u64 = 32 << 10;
@@ -159,6 +159,10 @@ impl Connection {
         self.answer(request, Body::Accept, now);
     }
 
+    pub(super) fn turn_away(&mut self, request: &Segment, now: Duration) {
+        self.answer(request, Body::Overflow, now);
+    }
+
     pub(super) fn room(&self) -> usize {
         match self.phase {
             Phase::Connecting => 0,
@@ -249,6 +253,9 @@ impl Connection {
         self.heard_at = now;
         self.probes.0 = 0;
         match (self.phase, body) {
+            (_, Body::Overflow) => {
+                self.take_back(segment.answered.as_ref().expect("it answers a request"), now);
+            }
             (Phase::Connecting, Body::Reset) => self.fail(Error::ConnectionRefused),
             (_, Body::Reset) => self.fail(Error::ConnectionReset),
             (Phase::Ended, _) => self.answer(segment, Body::Reset, now),
@@ -313,7 +320,11 @@ impl Connection {
     pub(super) fn take_back(&mut self, segment: &Segment, now: Duration) {
         let is_sent_again = match segment.body {
             Body::Connect => self.phase == Phase::Connecting,
-            Body::Acknowledgement(_) | Body::Reset | Body::Probe | Body::ProbeAnswer => false,
+            Body::Acknowledgement(_)
+            | Body::Overflow
+            | Body::Reset
+            | Body::Probe
+            | Body::ProbeAnswer => false,
             _ => self.phase != Phase::Ended,
         };
         // The network may lose several copies of one segment.

@@ -44,7 +44,7 @@ struct Network {
     disorder_percent: u64,
     /// The side whose segments a one-way partition drops.
     muted: Option<usize>,
-    is_listening: bool,
+    port: Port,
     reads: bool,
     /// A mutant of the network, which breaks TCP's premise.
     hides_losses: bool,
@@ -63,7 +63,7 @@ impl Network {
             loss_percent: 0,
             disorder_percent: 0,
             muted: None,
-            is_listening: true,
+            port: Port::Listening,
             reads: true,
             hides_losses: false,
         }
@@ -128,7 +128,7 @@ impl Network {
     fn deliver(&mut self, index: usize) {
         let (_, sender, segment) = self.in_flight.remove(index);
         if self.loss_percent <= self.below(100) && self.muted != Some(sender) {
-            self.ends[1 - sender].tcp.receive(&segment, self.is_listening);
+            self.ends[1 - sender].tcp.receive(&segment, self.port);
             if self.muted == Some(1 - sender) && segment.is_acknowledged_implicitly() {
                 self.ends[sender].tcp.take_back(&segment);
             }
@@ -219,11 +219,25 @@ fn a_network_that_hides_its_losses_breaks_the_law() {
 
 #[test]
 fn a_port_without_a_listener_refuses_and_a_silent_host_times_out() {
-    let mut network = Network { is_listening: false, ..Network::new(0) };
+    let mut network = Network { port: Port::Closed, ..Network::new(0) };
     network.run(Duration::from_secs(1));
     assert_eq!(network.error(CLIENT), Some((Error::ConnectionRefused, 0)));
 
     let mut network = Network { loss_percent: 100, ..Network::new(0) };
+    network.run(Duration::from_secs(1000));
+    assert_eq!(network.error(CLIENT), Some((Error::TimedOut, 127)));
+}
+
+#[test]
+fn a_full_queue_delays_a_connection_until_a_request_finds_room() {
+    let mut network = Network { port: Port::Full, ..Network::new(0) };
+    network.run(Duration::from_secs(2));
+    assert!(network.ends.iter().all(|end| !end.is_open));
+    network.port = Port::Listening;
+    network.run(Duration::from_secs(5));
+    assert!(network.ends.iter().all(|end| end.is_open));
+
+    let mut network = Network { port: Port::Full, ..Network::new(0) };
     network.run(Duration::from_secs(1000));
     assert_eq!(network.error(CLIENT), Some((Error::TimedOut, 127)));
 }
@@ -302,8 +316,8 @@ fn a_lost_answer_to_a_request_or_to_bytes_only_delays_the_error() {
         network.run(Duration::from_secs(5));
         network.error(CLIENT)
     };
-    for is_listening in [false, true] {
-        let network = Network { is_listening, muted: Some(SERVER), ..Network::new(0) };
+    for port in [Port::Closed, Port::Listening] {
+        let network = Network { port, muted: Some(SERVER), ..Network::new(0) };
         assert_eq!(error_after_healing(network), Some((Error::ConnectionRefused, 3)));
     }
     let mut network = Network { muted: Some(SERVER), ..Network::connected() };

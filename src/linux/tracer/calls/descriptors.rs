@@ -1,7 +1,7 @@
-//! The calls that close, control and lock descriptors, and the creation of those of the kernel.
+//! The calls that close and control descriptors, and the creation of those of the kernel.
 //!
 //! ```text
-//!   a close ──▶ the tracer drops its copy first        a lock that would block ──▶ tried without waiting
+//!   a close ──▶ the tracer drops its copy first
 //! ```
 //!
 //! The two descriptors that the tracer has put into every process look closed to the program.
@@ -15,9 +15,9 @@ use crate::linux::tracer::{
     machine::Machine,
     tracees::Arguments,
 };
-use nix::unistd::Pid;
+
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
-use std::{mem::offset_of, ops::RangeInclusive, os::fd::AsFd as _, rc::Rc};
+use std::{ops::RangeInclusive, os::fd::AsFd as _, rc::Rc};
 
 /// A hint about the lifetime of data, which a disk may ignore.
 const F_SET_RW_HINT: c_int = 1036;
@@ -142,8 +142,8 @@ impl Call<'_, '_> {
             return Err(Errno::EBADF.into());
         }
         match command {
-            libc::F_SETLKW => self.wait_for_lock(libc::F_SETLK),
-            libc::F_OFD_SETLKW => self.wait_for_lock(libc::F_OFD_SETLK),
+            libc::F_SETLKW => self.wait_for_process_lock(argument.into()),
+            libc::F_OFD_SETLKW => self.wait_for_description_lock(),
             libc::F_GETLK | libc::F_OFD_GETLK => self.find_lock(argument.into()),
             libc::F_SETLK | libc::F_OFD_SETLK => {
                 self.wake_io();
@@ -153,41 +153,6 @@ impl Call<'_, '_> {
             F_SET_RW_HINT => DONE,
             _ => self.refuse(format!("the command {command} of `fcntl`"), Errno::EINVAL),
         }
-    }
-
-    fn wait_for_lock(&mut self, command: c_int) -> Served {
-        let result = self.run_changed(self.with_argument(1, command as u64))?;
-        self.conclude_lock(result)
-    }
-
-    pub(super) fn lock_file(&mut self, operation: c_int) -> Served {
-        if operation & libc::LOCK_NB != 0 {
-            self.wake_io();
-            return Ok(Reply::Pass);
-        }
-        let result = self.run_changed(self.with_argument(1, (operation | libc::LOCK_NB) as u64))?;
-        self.conclude_lock(result)
-    }
-
-    fn conclude_lock(&mut self, result: i64) -> Served {
-        if result == -(Errno::EAGAIN as i64) {
-            return self.retry_later(None);
-        }
-        self.wake_io();
-        value(result)
-    }
-
-    /// Gives the holder of a lock its virtual id.
-    fn find_lock(&mut self, lock: Pointer<libc::flock>) -> Served {
-        let result = self.run()?;
-        let holder = lock.field::<libc::pid_t>(offset_of!(libc::flock, l_pid));
-        let kind = self.memory.read_u32(lock)? as i16;
-        let real = self.memory.read_u32(holder)?.cast_signed();
-        if result == 0 && c_int::from(kind) != libc::F_UNLCK && real > 0 {
-            let id = self.machine.virtual_id(Pid::from_raw(real));
-            self.memory.write_u32(holder, id.map_or(0, |id| id.0.cast_unsigned()))?;
-        }
-        value(result)
     }
 
     pub(super) fn control_device(

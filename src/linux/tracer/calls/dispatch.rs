@@ -156,16 +156,13 @@ impl Call<'_, '_> {
             SYS_epoll_pwait2 => {
                 self.wait_for_events(a.into(), (b.into(), c.into()), timeout(d)?, e.into())
             }
-            SYS_epoll_ctl => {
-                self.wake_io();
-                Ok(Reply::Pass)
-            }
+            SYS_epoll_ctl => self.control_events(a.into(), b.into(), c.into(), d.into()),
 
             // Sockets.
             SYS_socket => self.open_socket(a.into(), b.into(), c.into()),
             SYS_socketpair => self.open_pair(a.into(), b.into()),
             SYS_bind => self.bind(a.into(), b.into(), c.into()),
-            SYS_listen => self.listen(a.into()),
+            SYS_listen => self.listen(a.into(), b.into()),
             SYS_connect => self.connect(a.into(), b.into(), c.into()),
             SYS_accept => self.accept(a.into(), ResultBuffer::of(b, c), 0),
             SYS_accept4 => self.accept(a.into(), ResultBuffer::of(b, c), d.into()),
@@ -226,6 +223,16 @@ impl Call<'_, '_> {
             }
             SYS_prctl => self.control_process(a.into(), b),
             SYS_prlimit64 => self.limit_process(a.into()),
+
+            // Priorities.
+            SYS_sched_getaffinity => self.get_affinity(a.into(), c.into()),
+            SYS_sched_setaffinity => self.set_affinity(a.into(), b.into(), c.into()),
+            SYS_getpriority => self.get_niceness(a.into(), b.into()),
+            SYS_setpriority => self.set_niceness(a.into(), b.into(), c.into()),
+            SYS_sched_getscheduler => self.get_policy(a.into()),
+            SYS_sched_setscheduler => self.set_policy(a.into(), Some(b.into()), c.into()),
+            SYS_sched_getparam => self.get_priority(a.into(), b.into()),
+            SYS_sched_setparam => self.set_policy(a.into(), None, b.into()),
 
             // Users.
             SYS_getuid => value(self.credentials(User)[0]),

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
+    engine::api::prepared_folder::FileTimes,
     linux::tracer::{
         descriptors::link,
         inodes::{Entry, FileKey},
@@ -90,10 +91,12 @@ impl Call<'_, '_> {
         let device = if self.is_in_shared_memory(real) { SHARED_MEMORY_DEVICE } else { DEVICE };
         let (user, group) = self.owner();
         let inode = self.files.inodes.number(FileKey::of(metadata));
-        let time = self.files.inodes.modified(metadata);
+        let mut times = self.files.inodes.times(metadata);
+        if !self.machine.model.is_measured() {
+            times = FileTimes { accessed: times.modified, changed: times.modified, ..times };
+        }
         let mode = self.files.inodes.mode(metadata);
-        let seconds = time.as_secs() as i64;
-        let nanos = time.subsec_nanos();
+
         let size = match metadata.file_type() {
             kind if kind.is_file() || kind.is_symlink() => metadata.len(),
             kind if kind.is_dir() => PAGE_BYTES,
@@ -109,7 +112,7 @@ impl Call<'_, '_> {
                 (device, inode, links),
                 (user, group),
                 (size, blocks),
-                time,
+                times,
             ),
             _ => structure!(libc::stat {
                 st_dev: device.into(),
@@ -122,12 +125,12 @@ impl Call<'_, '_> {
                 st_size: size as i64,
                 st_blksize: PAGE_BYTES as i64,
                 st_blocks: blocks as i64,
-                st_atime: seconds,
-                st_atime_nsec: nanos.into(),
-                st_mtime: seconds,
-                st_mtime_nsec: nanos.into(),
-                st_ctime: seconds,
-                st_ctime_nsec: nanos.into(),
+                st_atime: times.accessed.as_secs() as i64,
+                st_atime_nsec: times.accessed.subsec_nanos().into(),
+                st_mtime: times.modified.as_secs() as i64,
+                st_mtime_nsec: times.modified.subsec_nanos().into(),
+                st_ctime: times.changed.as_secs() as i64,
+                st_ctime_nsec: times.changed.subsec_nanos().into(),
             }),
         };
         self.memory.write(result, &bytes)?;
@@ -145,7 +148,10 @@ impl Call<'_, '_> {
         const TMPFS: u64 = 0x0102_1994;
         let real = match path {
             Some(path) => self.locate(path, LastLink::Followed)?.real,
-            None => link(self.memory.0, self.argument(0)),
+            None => {
+                self.kind(self.argument(0))?;
+                link(self.memory.0, self.argument(0))
+            }
         };
         let supplied = self.files.hidden_path(PROC_PREFIX);
         let target = fs::read_link(&real).unwrap_or_else(|_| real.clone());
@@ -301,20 +307,24 @@ impl Call<'_, '_> {
     }
 
     fn change_mode_at(&mut self, location: Location, mode: u32) -> Served {
-        let metadata = location.real.metadata().map_err(for_program)?;
+        let mut metadata = location.real.metadata().map_err(for_program)?;
         // Directories and devices stay the machine's, and only appear to have the mode.
         let is_original = location.layer == Layer::Machine && !metadata.is_file();
         if is_original || location.layer == Layer::ReadOnly {
             self.files.inodes.set_mode(FileKey::of(&metadata), mode);
         } else {
-            chmod(&self.make_changeable(location)?.real, Mode::from_raw_mode(mode))?;
+            let real = self.make_changeable(location)?.real;
+            chmod(&real, Mode::from_raw_mode(mode))?;
+            metadata = real.metadata()?;
         }
+        self.files.inodes.note_status_change(&metadata, self.time_of_day());
         DONE
     }
 
     pub(super) fn change_mode_of_descriptor(&mut self, descriptor: Fd, mode: u32) -> Served {
         self.kind(descriptor)?;
         let link = self.base_link(descriptor);
+        self.files.inodes.note_status_change(&link.metadata()?, self.time_of_day());
         if !self.files.is_protected(&link) {
             return Ok(Reply::Pass);
         }
@@ -325,7 +335,7 @@ impl Call<'_, '_> {
         self.change_mode_at(location, mode)
     }
 
-    /// Serves `utime`, `utimes` and `utimensat`. Only the time of the last change is kept.
+    /// Serves `utime`, `utimes` and `utimensat`.
     pub(super) fn set_times(
         &mut self,
         path: PathArgument,
@@ -335,20 +345,36 @@ impl Call<'_, '_> {
         if self.argument::<Pointer<u8>>(path.index).is_null() {
             flags |= libc::AT_EMPTY_PATH;
         }
-        let key = FileKey::of(&self.find_file(path, flags)?);
-        let now = self.time_of_day();
-        let time = match self.number {
-            _ if times.is_null() => now,
-            libc::SYS_utime => Duration::from_secs(self.memory.read_word(times.field::<u64>(8))?),
-            libc::SYS_utimes => self.memory.read_time(times.field::<libc::timeval>(16))?,
-            _ => match self.memory.read_word(times.field::<u64>(24))?.cast_signed() {
-                libc::UTIME_OMIT => return DONE,
-                libc::UTIME_NOW => now,
-                _ => self.memory.read_time(times.field::<libc::timespec>(16))?,
-            },
+        let file = self.find_file(path, flags)?;
+        let old = self.files.inodes.times(&file);
+        let new = FileTimes {
+            accessed: self.read_file_time(times, 0)?.unwrap_or(old.accessed),
+            modified: self.read_file_time(times, 1)?.unwrap_or(old.modified),
+            changed: self.time_of_day(),
         };
-        self.files.inodes.note_change(key, time);
+        self.files.inodes.set_times(FileKey::of(&file), new);
         DONE
+    }
+
+    /// Reads one of the two times that such a call sets, unless the call omits it.
+    fn read_file_time(&self, times: Pointer<u8>, index: usize) -> Result<Option<Duration>, Errno> {
+        Ok(Some(match self.number {
+            _ if times.is_null() => self.time_of_day(),
+            libc::SYS_utime => Duration::from_secs(
+                self.memory.read_word(times.field::<[u64; 2]>(0).elements()[index])?,
+            ),
+            libc::SYS_utimes => {
+                self.memory.read_time(times.field::<[libc::timeval; 2]>(0).elements()[index])?
+            }
+            _ => {
+                let time = times.field::<[libc::timespec; 2]>(0).elements()[index];
+                match self.memory.read_words(time, 2)?[1].cast_signed() {
+                    libc::UTIME_OMIT => return Ok(None),
+                    libc::UTIME_NOW => self.time_of_day(),
+                    _ => self.memory.read_time(time)?,
+                }
+            }
+        }))
     }
 
     /// Serves `inotify_add_watch`. The program's changes of a directory are all in the private layer.
@@ -391,7 +417,7 @@ fn extended_status(
     (device, inode, links): (u32, u64, u64),
     (user, group): (u32, u32),
     (size, blocks): (u64, u64),
-    time: Duration,
+    times: FileTimes,
 ) -> Vec<u8> {
     use rustix::fs::{Statx, StatxFlags};
     let mut bytes = structure!(Statx {
@@ -408,9 +434,11 @@ fn extended_status(
         stx_rdev_minor: libc::minor(metadata.rdev()),
         stx_dev_minor: device,
     });
-    for offset in
-        [offset_of!(Statx, stx_atime), offset_of!(Statx, stx_ctime), offset_of!(Statx, stx_mtime)]
-    {
+    for (offset, time) in [
+        (offset_of!(Statx, stx_atime), times.accessed),
+        (offset_of!(Statx, stx_ctime), times.changed),
+        (offset_of!(Statx, stx_mtime), times.modified),
+    ] {
         time.as_secs().store(&mut bytes[offset..]);
         time.subsec_nanos().store(&mut bytes[offset + 8..]);
     }

@@ -75,6 +75,18 @@ impl Call<'_, '_> {
     }
 
     pub(super) fn open(&mut self, path: PathArgument, flags: c_int) -> Served {
+        let reply = self.open_entry(path, flags)?;
+        let Some(failures) = self.files.sync_errors.first_known_failures() else {
+            return Ok(reply);
+        };
+        let result = if let Reply::Value(result) = reply { result } else { self.run()? };
+        if let Some(descriptor) = Fd::of_result(result) {
+            self.descriptor(descriptor)?.known_failures = failures;
+        }
+        value(result)
+    }
+
+    fn open_entry(&mut self, path: PathArgument, flags: c_int) -> Served {
         if let Some(descriptor) = self.pending.opened {
             return self.await_writer(descriptor, flags);
         }
@@ -160,6 +172,9 @@ impl Call<'_, '_> {
 
     fn note_new_name(&mut self, location: &Location) {
         self.files.note_entry_change(&location.seen, self.time_of_day());
+        if let Ok(metadata) = location.real.symlink_metadata() {
+            self.files.inodes.note_status_change(&metadata, self.time_of_day());
+        }
         if location.layer == Layer::Private && self.machine.has_answered {
             self.files.note_name(&location.seen);
         }

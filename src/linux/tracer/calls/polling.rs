@@ -1,4 +1,4 @@
-//! The calls that wait for several descriptors.
+//! `poll` and `select`.
 //!
 //! ```text
 //!   the tracer polls its copies of them, without a timeout ──none is ready──▶ the thread parks
@@ -13,14 +13,10 @@ use crate::linux::tracer::{
     memory::{Field as _, Time},
 };
 use rustix::{
-    buffer::spare_capacity,
-    event::{PollFd, PollFlags, epoll, poll},
+    event::{PollFd, PollFlags, poll},
     io::retry_on_intr,
 };
 use std::os::fd::AsFd;
-
-/// Linux may return fewer events than there is room for too.
-const EVENTS_MAX: c_int = 1024;
 
 /// Returns the events of a descriptor, among those asked for and the ones that are always reported.
 pub(super) fn events_of(descriptor: &impl AsFd, wanted: PollFlags) -> Result<PollFlags, Failure> {
@@ -153,32 +149,5 @@ impl Call<'_, '_> {
             }
         }
         Ok(ready)
-    }
-
-    /// The tracer waits on the program's own instance of `epoll`, so edges are consumed as in Linux.
-    pub(super) fn wait_for_events(
-        &mut self,
-        descriptor: Fd,
-        (array, room): (Pointer<libc::epoll_event>, c_int),
-        timeout: Option<Duration>,
-        mask: Pointer<SignalMask>,
-    ) -> Served {
-        if room <= 0 {
-            return Err(Errno::EINVAL.into());
-        }
-        let instance = self.copy_of(descriptor)?;
-        let mut events = Vec::with_capacity(room.min(EVENTS_MAX) as usize);
-        retry_on_intr(|| epoll::wait(&instance, spare_capacity(&mut events), Some(&NO_WAIT)))?;
-        if events.is_empty() {
-            self.wait_with_mask(Wait::Io, timeout, mask)?;
-        }
-
-        let mut bytes = Vec::new();
-        for &epoll::Event { flags, data, .. } in &events {
-            bytes.extend(flags.bits().to_ne_bytes());
-            bytes.extend(data.u64().to_ne_bytes());
-        }
-        self.memory.write(array, &bytes)?;
-        value(events.len())
     }
 }

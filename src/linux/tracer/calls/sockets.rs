@@ -120,6 +120,10 @@ impl Call<'_, '_> {
         if family == Family::Route {
             return DONE;
         }
+        if family == Family::Unix && length as usize == size_of::<libc::sa_family_t>() {
+            self.machine.kernel.sockets.bind_to_free_name(socket);
+            return DONE;
+        }
         let mut address = self.read_address(family, address, length)?;
         if let Address::Unix(name) = &mut address
             && !name.is_abstract()
@@ -147,14 +151,14 @@ impl Call<'_, '_> {
         Ok(self.files.inodes.number(key))
     }
 
-    pub(super) fn listen(&mut self, descriptor: Fd) -> Served {
+    pub(super) fn listen(&mut self, descriptor: Fd, backlog: u32) -> Served {
         let socket = self.socket(descriptor)?.ok_or(Errno::EINVAL)?;
         let sockets = &mut self.machine.kernel.sockets;
         let family = sockets.get(socket).family;
         if sockets.get(socket).local.is_none() && family != Family::Unix {
             sockets.bind(socket, Address::Ip(wildcard(family)))?;
         }
-        sockets.listen(socket)?;
+        sockets.listen(socket, backlog)?;
         sockets.get_mut(socket).process = Some(self.process);
         self.refusals.note_listener(sockets.get(socket).local.as_ref().expect("it is bound"));
         let copy = self.copy_of(descriptor)?;
@@ -213,11 +217,17 @@ impl Call<'_, '_> {
                 let end = channels.join(Object::Socket(socket), Object::Socket(server))?;
                 self.machine.unaccepted.insert(server, end);
             }
-            Ok(_) if is_tcp => sockets.begin_attempt(socket),
+            Ok(_) if is_tcp => {
+                sockets.begin_attempt(socket);
+                self.machine.kernel.schedule_retry(socket);
+            }
             Ok(_) => {}
             Err(error @ Error::ConnectionRefused) if is_in_background => {
                 sockets.begin_attempt(socket);
                 sockets.fail_in_background(socket, error);
+            }
+            Err(Error::WouldBlock) => {
+                return self.block_on(&copy, self.timeout(socket, libc::SO_SNDTIMEO));
             }
             Err(error) => return Err(error.into()),
         }
@@ -268,7 +278,7 @@ impl Call<'_, '_> {
         let flags = if closes == 0 { 0 } else { libc::O_CLOEXEC as u64 };
         self.run_other(libc::SYS_dup3, [new.argument(), descriptor.argument(), flags, 0, 0, 0])?;
         self.run_other(libc::SYS_close, [new.argument(), 0, 0, 0, 0, 0])?;
-        Ok(())
+        self.register_again(descriptor, socket)
     }
 
     pub(super) fn accept(&mut self, descriptor: Fd, peer: ResultBuffer, flags: c_int) -> Served {

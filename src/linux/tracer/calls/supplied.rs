@@ -138,6 +138,7 @@ impl Call<'_, '_> {
         let names: Vec<&str> = text.split('/').skip(1).collect();
         match names[..] {
             ["dev", "tty"] => Err(Errno::ENXIO.into()),
+            ["dev", "ptmx"] => self.refuse("pseudo-terminals", Errno::ENOENT).and(Ok(None)),
             ["dev", "stdin"] => self.process_entry(self.process, &["fd", "0"]),
             ["dev", "stdout"] => self.process_entry(self.process, &["fd", "1"]),
             ["dev", "stderr"] => self.process_entry(self.process, &["fd", "2"]),

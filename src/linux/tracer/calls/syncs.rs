@@ -70,6 +70,9 @@ impl Call<'_, '_> {
             && self.control_mark(descriptor, F_GETSIG, 0)? != mark
         {
             self.control_mark(descriptor, F_SETSIG, mark)?;
+            if self.descriptor(descriptor)?.is_mapped {
+                self.files.sync_errors.report_to_maps(key);
+            }
             return synced.and(Err(Errno::EIO.into()));
         }
         synced
@@ -126,15 +129,27 @@ impl Call<'_, '_> {
                     let offset = map.offset + (start - map.addresses.start);
                     let length = end - start;
                     let sync = FileCall::SyncRange { path, offset, length, scope: SyncScope::Data };
-                    if let Err(failure) = self.record_sync(key, sync) {
-                        self.files.sync_errors.report(key);
-                        return Err(failure);
-                    }
+                    self.sync_mapped_file(key, sync)?;
                 }
                 None => self.check_unrelated(&map.name)?,
             }
         }
         DONE
+    }
+
+    /// Also fails for an earlier error that the mapped description has not reported.
+    fn sync_mapped_file(&mut self, key: FileKey, sync: FileCall) -> Result<(), Failure> {
+        let is_measured = self.machine.model.is_measured();
+        let mut descriptors = self.machine.process(self.process).descriptors.iter();
+        let mapped = descriptors.find(|(_, it)| it.is_mapped && it.kind == Kind::File(key));
+        if let Some(descriptor) = mapped.map(|it| *it.0).filter(|_| is_measured) {
+            return self.sync_through(descriptor, key, sync);
+        }
+        let synced = self.record_sync(key, sync);
+        if (is_measured || synced.is_err()) && self.files.sync_errors.report_to_maps(key) {
+            return synced.and(Err(Errno::EIO.into()));
+        }
+        synced
     }
 
     /// Serves `syncfs`, or `sync` without a descriptor.
@@ -152,6 +167,14 @@ impl Call<'_, '_> {
         self.files.folder.trace_maps(self.disk)?;
         let result = self.record(FileCall::SyncAll);
         self.files.sync_errors.note_sync_of_all(self.checks_syncs() && result.is_err());
+        if let Some(descriptor) = descriptor.filter(|_| self.machine.model.is_measured()) {
+            let failures = self.files.sync_errors.report_all();
+            if std::mem::replace(&mut self.descriptor(descriptor)?.known_failures, failures)
+                != failures
+            {
+                return result.and(Err(Errno::EIO.into()));
+            }
+        }
         match result {
             // Only `syncfs` reports an error.
             Err(Failure::Error(_)) if descriptor.is_none() => DONE,

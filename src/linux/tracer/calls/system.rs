@@ -20,7 +20,7 @@ impl Call<'_, '_> {
     #[expect(non_upper_case_globals, reason = "the names of the C library")]
     pub(super) fn system_call(&mut self) -> Served {
         use libc::*;
-        let [first, second, third, ..] = self.arguments.map(Argument);
+        let [first, second, ..] = self.arguments.map(Argument);
         let uptime = self.machine.kernel.clock.read(ClockKind::Monotonic);
         let used = self.machine.kernel.clock.read(ClockKind::Processor);
         match self.number {
@@ -53,29 +53,12 @@ impl Call<'_, '_> {
                 )?;
                 return value(ticks(uptime));
             }
-            SYS_sched_getaffinity => {
-                self.memory.write_words(third, &[(1 << PROCESSORS) - 1])?;
-                return value(size_of::<u64>());
-            }
             SYS_getcpu => {
                 self.memory.write_if_asked::<u32>(first.into(), &[0; 4])?;
                 self.memory.write_if_asked::<u32>(second.into(), &[0; 4])?;
             }
-            SYS_sched_getparam => self.memory.write_u32(second, 0)?,
-            // The call returns 20 minus the niceness.
-            SYS_getpriority => return value(20),
-            SYS_sched_setaffinity
-            | SYS_sched_setscheduler
-            | SYS_sched_getscheduler
-            | SYS_sched_setparam
-            | SYS_setpriority
-            | SYS_ioprio_set
-            | SYS_ioprio_get
-            | SYS_mlock
-            | SYS_mlock2
-            | SYS_mlockall
-            | SYS_munlock
-            | SYS_munlockall => {}
+            SYS_ioprio_set | SYS_ioprio_get | SYS_mlock | SYS_mlock2 | SYS_mlockall
+            | SYS_munlock | SYS_munlockall => {}
             // Libraries probe for these, and what they do without them stores the same data.
             SYS_clone3 | SYS_rseq | SYS_pidfd_open | SYS_get_mempolicy | SYS_set_mempolicy
             | SYS_mbind | SYS_pkey_alloc | SYS_sched_getattr | SYS_fchmodat2 | SYS_mseal => {

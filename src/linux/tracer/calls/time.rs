@@ -223,7 +223,20 @@ impl Call<'_, '_> {
         }
         let clock = self.machine.timer_files.get(&number).copied();
         let clock = clock.filter(|_| flags & libc::TFD_TIMER_ABSTIME != 0);
-        self.exchange_setting(TimerId::Descriptor(number), clock, (new, old))
+        let timer = TimerId::Descriptor(number);
+        let has_jumped = self.machine.kernel.timers.take_jump(timer);
+        self.exchange_setting(timer, clock, (new, old))?;
+        if clock == Some(ClockKind::TimeOfDay)
+            && flags & libc::TFD_TIMER_CANCEL_ON_SET != 0
+            && !new.is_null()
+        {
+            self.machine.kernel.timers.report_jumps(timer);
+            // The timer is set all the same.
+            if has_jumped {
+                return Err(Errno::ECANCELED.into());
+            }
+        }
+        DONE
     }
 
     pub(super) fn read_timer_file(
@@ -237,10 +250,14 @@ impl Call<'_, '_> {
         }
         let copy = self.copy_of(descriptor)?;
         let count = self.machine.kernel.timers.take_count(TimerId::Descriptor(number));
-        if count == 0 {
+        let has_jumped = self.machine.kernel.timers.take_jump(TimerId::Descriptor(number));
+        if count == 0 && !has_jumped {
             return self.block_on(&copy, None);
         }
         self.machine.show_input(Object::Timer(number), false, Some(copy.as_fd()));
+        if has_jumped {
+            return Err(Errno::ECANCELED.into());
+        }
         self.memory.scatter(buffers, &count.to_ne_bytes())?;
         value(size_of::<u64>())
     }

@@ -17,7 +17,7 @@ use crate::{
             session::{CallError, DISK_BYTES_MAX},
         },
     },
-    linux::tracer::{descriptors::Description, folder::unmodelled, inodes::FileKey},
+    linux::tracer::{Halt, descriptors::Description, folder::unmodelled, inodes::FileKey},
 };
 use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
@@ -40,6 +40,15 @@ impl Call<'_, '_> {
         if self.files.is_inherited(key) {
             let action = "has read what an earlier boot wrote to";
             return Err(self.files.escaped(action, &self.target(descriptor)?).into());
+        }
+        if self.files.inodes.is_outdated(key) {
+            return Err(Halt::Unmodelled(format!(
+                "the program has changed {}, and reads it through an earlier descriptor or another hard \
+                 link, which cannot show its private copy: keep the file in the folder that \
+                 `SPLITBRAIN_DATA` names, or name its folder with `--share`",
+                self.target(descriptor)?.display()
+            ))
+            .into());
         }
         Ok(Reply::Pass)
     }
@@ -239,6 +248,10 @@ impl Call<'_, '_> {
         if is_shared {
             let access = self.description(descriptor)?.flags & libc::O_ACCMODE;
             *self.machine.read_only_maps.entry_or_default(key) |= access == libc::O_RDONLY;
+            self.descriptor(descriptor)?.is_mapped = true;
+            if self.files.sync_errors.first_mark(key).is_some() {
+                self.files.sync_errors.report_to_maps(key);
+            }
         }
         if is_shared && protection & libc::PROT_WRITE != 0 {
             let target = self.target(descriptor)?;

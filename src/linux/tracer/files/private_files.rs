@@ -53,7 +53,7 @@ impl Files {
                 None => saved.omitted.push(path),
                 Some(_) if self.paths.is_fixed(&path) => {}
                 Some(content) => {
-                    let modified = self.inodes.modified(&metadata);
+                    let modified = self.inodes.times(&metadata).modified;
                     saved.entries.push(PrivateEntry {
                         path,
                         mode: metadata.mode(),

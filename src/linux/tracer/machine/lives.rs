@@ -56,12 +56,13 @@ impl Machine {
     pub(in crate::linux::tracer) fn finish_exec(&mut self, id: Id) -> Result<Id, Halt> {
         let process = self.kernel.scheduler.process_of(id);
         let pid = self.process(process).pid;
+        let tuning = self.thread(id).tuning;
         for thread in self.kernel.scheduler.threads_of(process) {
             let thread = self.threads.remove(&thread).expect("the thread is alive");
             self.group.forget(thread.tracee.thread);
         }
         self.kernel.execute(id);
-        self.threads.insert(process, Thread::new(Tracee::new(pid, pid)?));
+        self.threads.insert(process, Thread { tuning, ..Thread::new(Tracee::new(pid, pid)?) });
         self.processes.insert(process, Process::new(pid));
         self.may_have_closed = true;
         self.has_root_executed |= process == self.root;
@@ -88,7 +89,10 @@ impl Machine {
             Stop::Signal(libc::SIGSTOP) => {}
             stop => return Err(Halt::unexpected(stop)),
         }
-        let thread = Thread::new(Tracee::new(pid, tracee_process)?);
+        let thread = Thread {
+            tuning: self.thread(parent).tuning,
+            ..Thread::new(Tracee::new(pid, tracee_process)?)
+        };
 
         let child = if is_thread {
             self.kernel.start_thread(process)
