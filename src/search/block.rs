@@ -226,7 +226,8 @@ impl<'p> Worker<'p> {
         };
         let is_unchecked =
             failure_names.iter().fold(claim(""), |is_any, name| claim(name) | is_any);
-        if is_sampled || is_unchecked {
+        // A stop cancels only one run.
+        if (is_sampled || is_unchecked) && !has_stopped() {
             warn_unless_run_repeats(self.plan, seed, self.catch);
         }
         if result.is_err() {

@@ -12,9 +12,12 @@ use super::{block::PanicCatcher, shrink::CapturedRun};
 use crate::{
     base::text::sanitize::sanitize,
     engine::sim::cancel::CANCELLED_MESSAGE,
-    protocols::blocks::traced::{Difference, TracedProgram, find_difference, without_tapes},
+    protocols::blocks::traced::{Cause, Difference, TracedProgram, find_difference, without_tapes},
     search::prelude::*,
 };
+
+/// A warning names this many changed files.
+const NAMED_FILES_MAX: usize = 3;
 
 /// Runs a seed again with new processes, if its scenario traces a program.
 pub(crate) fn warn_unless_run_repeats(plan: &Plan, seed: Seed, catch: &PanicCatcher) {
@@ -36,14 +39,32 @@ pub(crate) fn warn_unless_run_repeats(plan: &Plan, seed: Seed, catch: &PanicCatc
     }
     match find_difference(&first.run.record, &second.run.record) {
         None => {}
-        Some(Difference::Calls(text)) => program.warn(format!(
-            "the program differs between two runs of {address}: {}; look for a file outside its folder \
-             that changes, or for `rdrand`",
-            sanitize(&text)
-        )),
-        Some(Difference::Bytes(write)) => program.note(format!(
+        Some((Difference::Calls(text), cause)) => program.warn(sanitize(&format!(
+            "the program differs between two runs of {address}: {text}; {}",
+            describe(&cause)
+        ))),
+        Some((Difference::Bytes(write), _)) => program.note(format!(
             "two runs of {address} make the same calls, but differ in the bytes of {}",
             sanitize(&write)
         )),
+    }
+}
+
+fn describe(cause: &Cause) -> String {
+    const ENTRY: &str = "look for an entry outside its folder that comes or goes";
+    match cause {
+        Cause::Files(paths) => {
+            let named = paths.iter().take(NAMED_FILES_MAX).map(|path| path.display().to_string());
+            let more = if NAMED_FILES_MAX < paths.len() { " and more" } else { "" };
+            format!(
+                "it opens what has changed between them: {}{more}",
+                named.collect::<Vec<_>>().join(", ")
+            )
+        }
+        Cause::Rdrand => format!(
+            "{ENTRY}, or for the instruction `rdrand`, which this machine cannot hide from C++'s \
+             `std::random_device` and OpenSSL"
+        ),
+        Cause::Unknown => format!("{ENTRY}, or for the instruction `rdrand`"),
     }
 }

@@ -164,6 +164,29 @@ fn a_program_that_does_not_repeat_is_reported_with_its_first_different_call() {
 }
 
 #[test]
+fn a_difference_names_the_file_of_the_machine_that_has_changed() {
+    let folder = with_command(
+        "file_changes",
+        "read -r _ <steady; read -r _ <growing; printf more >>growing",
+    );
+    folder.write("steady", "text");
+    folder.write("growing", "text");
+    let screen = run(&folder, 0, 1, &["--set", "faults=[]", "--share", "."]);
+    let named = format!("has changed between them: {}", folder.0.join("growing").display());
+    assert!(screen.contains(&named) && !screen.contains("steady"), "{screen}");
+}
+
+#[test]
+fn the_mounts_are_those_of_the_simulated_machine() {
+    let folder = with_command(
+        "mounts",
+        "(cut -d' ' -f2 /proc/mounts; cut -d' ' -f5 /proc/self/mountinfo) >observed",
+    );
+    run(&folder, 0, 1, &["--set", "faults=[]", "--share", "."]);
+    assert_eq!(folder.read("observed"), "/\n/proc\n/dev/shm\n".repeat(2));
+}
+
+#[test]
 fn no_listener_and_no_process_outside_the_simulation_is_reached() {
     let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = tcp.local_addr().unwrap().port();

@@ -11,6 +11,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+mod bounds;
 mod faults;
 mod laws;
 mod mistakes;

@@ -15,6 +15,7 @@ pub(crate) mod guards;
 mod hang;
 mod options;
 mod page;
+mod progress;
 pub(crate) mod screen;
 pub(crate) mod table;
 pub(crate) mod vary;
@@ -23,6 +24,7 @@ use self::{
     failed_seeds::FailedSeeds,
     hang::{Copying, HangReport, SoFar},
     options::SweepOptions,
+    progress::Progress,
     screen::Screens,
     vary::VaryAxis,
 };
@@ -40,8 +42,7 @@ use crate::{
             overrides::Overrides,
             panics::catch_panic,
             summary::{Summary, variant_name},
-            threads::{ThreadPool, combine_codes, thread_count},
-            unoptimized,
+            threads::{ThreadPool, catch_until, combine_codes, thread_count},
         },
     },
     linux::support::waiting::{Deadline, INTERRUPTED},
@@ -60,11 +61,14 @@ use crate::{
         verdict::{SweepVerdict, verdict},
     },
 };
-use indicatif::{ProgressBar, ProgressDrawTarget};
-use std::{io::IsTerminal, path::PathBuf};
+
+use std::path::PathBuf;
 
 /// Under a time limit, the near runs of a guard get this fraction (1/n) of its time.
 const NEAR_TIME_DIVISOR: usize = 4;
+/// The runs that explain a sweep's result may end this long after its time. With real servers, they
+/// could take minutes.
+const EXPLANATION_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Arguments of `sweep`.
 #[derive(Debug, clap::Args)]
@@ -344,10 +348,12 @@ impl SweepSession<'_> {
                 &mut |pinned| report.watch(pinned, None, || self.run_pinned(pinned, remaining)),
             );
             guards::warn_of_skipped_runs(self.environment, &case.head, guard.as_ref());
+            let deadline = self.threads.split_deadline(remaining).min(self.threads.deadline);
             let so_far = SoFar::default();
             let (swept, account) = report.watch(case.swept(), Some(&so_far), || {
-                self.sweep(case, guard, remaining, followed_by, &so_far)
+                self.sweep(case, guard, deadline, followed_by, &so_far)
             });
+            screens.notes_end_at = deadline.map(|it| it + EXPLANATION_TIME_MAX);
             screens.add(Some(&case.file.plan), (&case.head, &swept), &account);
             if case.head.slice == Slice::WHOLE {
                 failed_seeds.record(&case.head.scenario, edits, &swept.failed);
@@ -415,21 +421,19 @@ impl SweepSession<'_> {
         })
     }
 
-    /// Sweeps one scenario variant, giving it `1 / remaining` of the time left. Its JSONL header
-    /// lists the variants still to come, `followed_by`.
+    /// Sweeps one scenario variant. Its JSONL header lists the variants still to come, `followed_by`.
     fn sweep(
         &self,
         ScenarioVariant { file, head }: &ScenarioVariant,
         guard: Option<GuardReport>,
-        remaining: usize,
+        deadline: Option<Deadline>,
         followed_by: &[String],
         so_far: &SoFar,
     ) -> (SweepResult, Account) {
-        let threads =
-            ThreadPool { deadline: self.threads.split_deadline(remaining), ..self.threads };
+        let threads = ThreadPool { deadline, ..self.threads };
         let is_jsonl = self.environment.format == Format::Jsonl;
         print_header(self.environment, head, followed_by);
-        let mut progress = Progress::new(self.environment, head);
+        let progress = Progress::new(self.environment, head, &threads);
         let mut blocks = 0;
         let mut unknown = UnknownBlocks::default();
         let mut on_block = |block: u64, tally: &SweepStats| {
@@ -439,7 +443,7 @@ impl SweepSession<'_> {
             if is_jsonl {
                 self.environment.print(&block_lines(block, tally));
             }
-            progress.add(tally.seeds);
+            progress.add_block(tally.seeds);
         };
         let order = SweepParams {
             plan: &file.plan,
@@ -449,9 +453,9 @@ impl SweepSession<'_> {
             known: &head.known,
             catch: &|function| catch_panic(function),
         };
-        let mut swept = sum_blocks(&order, &Copying(&threads, so_far), &mut on_block);
+        let mut swept = sum_blocks(&order, &Copying(&progress, so_far), &mut on_block);
         swept.coverage.guard = guard;
-        progress.bar.finish_and_clear();
+
         if is_jsonl {
             self.environment.print(&end_line(
                 swept.ending,
@@ -461,8 +465,8 @@ impl SweepSession<'_> {
             ));
         }
         order.conclude(&mut swept);
-        let mut account =
-            sweep_account::of_sweep(&file.plan, (head, &swept), &unknown, order.catch);
+        let catch = catch_until(deadline.map(|it| it + EXPLANATION_TIME_MAX));
+        let mut account = sweep_account::of_sweep(&file.plan, (head, &swept), &unknown, &*catch);
         add_coverage(&mut account, (head, &swept), Some(&file.plan));
         (swept, account)
     }
@@ -516,44 +520,6 @@ fn exit_code(head: &SweepHeader, swept: &SweepResult) -> Code {
         SweepStopReason::Interrupted => combine_codes(verdict_code(head, swept), Code::Interrupted),
         SweepStopReason::Complete | SweepStopReason::FailuresMax | SweepStopReason::TimeLimit => {
             verdict_code(head, swept)
-        }
-    }
-}
-
-/// Shows a progress bar on a terminal, or otherwise a line per 10 % of a long sweep.
-struct Progress<'a> {
-    environment: &'a Environment<'a>,
-    bar: ProgressBar,
-    name: String,
-    done: u64,
-    total: u64,
-}
-
-/// The minimum number of seeds for which progress lines are printed.
-const PROGRESS_SEEDS_MIN: u64 = 10_000;
-
-impl<'a> Progress<'a> {
-    fn new(environment: &'a Environment<'a>, head: &SweepHeader) -> Self {
-        let all = head.seeds.count() / head.slice.of;
-        if unoptimized::LONG_WORK_RUNS_MIN <= all {
-            unoptimized::note(environment);
-        }
-        let bar = ProgressBar::with_draw_target(Some(all), ProgressDrawTarget::stderr());
-        Self { environment, bar, name: head.scenario.clone(), done: 0, total: all }
-    }
-
-    fn add(&mut self, seeds: u64) {
-        self.bar.inc(seeds);
-        let tenth = |done: u64| done * 10 / self.total.max(1);
-        let before = tenth(self.done);
-        self.done += seeds;
-        if PROGRESS_SEEDS_MIN <= self.total
-            && !std::io::stderr().is_terminal()
-            && before < tenth(self.done)
-        {
-            let Self { name, done, total: all, .. } = self;
-            self.environment
-                .eprint(&format!("{name}: {done} of {all}\n", all = plural(all, "seed")));
         }
     }
 }

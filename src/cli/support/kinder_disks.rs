@@ -21,6 +21,7 @@ use crate::{
     },
     scenario::plan::Plan,
     search::{
+        block::PanicCatcher,
         fingerprint::{Fingerprint, PANIC},
         shrink::CapturedRun,
     },
@@ -29,7 +30,9 @@ use std::{fmt::Write as _, sync::Arc};
 
 /// Returns the notes for a failing seed, each as a line.
 pub(crate) fn notes_on_rules(plan: &Plan, seed: Seed) -> String {
-    result_under_ext4(plan, seed).unwrap_or_default() + &needed_hazards(plan, seed, None)
+    let catch: &PanicCatcher = &|run| catch_panic(run);
+    result_under_ext4(plan, seed, catch).unwrap_or_default()
+        + &needed_hazards(plan, seed, None, catch)
 }
 
 /// Returns the properties that a seed violates under other rules, unless its run does not end.
@@ -38,12 +41,15 @@ fn violations_under(
     kept_lines: KeptLines,
     plan: &Plan,
     seed: Seed,
+    catch: &PanicCatcher,
 ) -> Option<Vec<String>> {
     let mut setup = Arc::clone(&plan.setup);
     let model = &mut Arc::make_mut(&mut setup).crash_model;
     model.rules = rules;
     model.kept_lines = kept_lines;
-    match catch_panic(|| plan.runner_of(setup).judged(seed)) {
+    let mut run = None;
+    let result = catch(&mut || run = Some(plan.runner_of(Arc::clone(&setup)).judged(seed)));
+    match result.map(|()| run.expect("a run that did not panic has a result")) {
         Err(panic) if panic == CANCELLED_MESSAGE => None,
         Err(_) => Some(vec![PANIC.to_owned()]),
         Ok(run) if run.end.outcome == StopReason::LimitReached => None,
@@ -56,7 +62,7 @@ fn violations_under(
 }
 
 /// Returns the note for a failing seed, as a line, if its scenario has the file system `Posix`.
-pub(crate) fn result_under_ext4(plan: &Plan, seed: Seed) -> Option<String> {
+pub(crate) fn result_under_ext4(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<String> {
     let model = &plan.setup.crash_model;
     if model.rules.file_system != FileSystem::Posix {
         return None;
@@ -67,7 +73,7 @@ pub(crate) fn result_under_ext4(plan: &Plan, seed: Seed) -> Option<String> {
     }
     let rules = DiskRules { file_system: FileSystem::Ext4, reorders_names: false, ..model.rules };
     let address = format!("{}@{seed}", plan.name);
-    Some(match violations_under(rules, KeptLines::All, plan, seed)?.is_empty() {
+    Some(match violations_under(rules, KeptLines::All, plan, seed, catch)?.is_empty() {
         false => format!("note: {address} fails under `Posix`, and also under `Ext4`\n"),
         true => format!(
             "note: {address} fails under `Posix`, but not under `Ext4`; a sweep with \
@@ -77,13 +83,18 @@ pub(crate) fn result_under_ext4(plan: &Plan, seed: Seed) -> Option<String> {
 }
 
 /// Returns a line for each hazard without which a seed does not violate a property, by default its first.
-pub(crate) fn needed_hazards(plan: &Plan, seed: Seed, property: Option<&str>) -> String {
+pub(crate) fn needed_hazards(
+    plan: &Plan,
+    seed: Seed,
+    property: Option<&str>,
+    catch: &PanicCatcher,
+) -> String {
     let rules = plan.setup.crash_model.rules;
     let mut notes = String::new();
     if !rules.is_real() {
         return notes;
     }
-    let CapturedRun { run, panic } = CapturedRun::of(plan, seed, &|run| catch_panic(run));
+    let CapturedRun { run, panic } = CapturedRun::of(plan, seed, catch);
     let first = run.results_by_prominence().find(|it| Fingerprint::of(it, &plan.catalog).is_some());
     let Some(property) = property.or(panic.and(Some(PANIC))).or(first.map(|it| it.property)) else {
         return notes;
@@ -95,7 +106,7 @@ pub(crate) fn needed_hazards(plan: &Plan, seed: Seed, property: Option<&str>) ->
         let without = rules.without.with(hazard);
         let passes = |kept_lines| {
             let violations =
-                violations_under(DiskRules { without, ..rules }, kept_lines, plan, seed);
+                violations_under(DiskRules { without, ..rules }, kept_lines, plan, seed, catch);
             violations.is_some_and(|violations| violations.iter().all(|it| it != property))
         };
         if [KeptLines::None, KeptLines::All, KeptLines::WholeWrites].into_iter().all(passes) {

@@ -15,11 +15,17 @@
 
 use crate::{
     base::{symbol::interned_bytes, table::Table},
-    cli::{exit::Code, support::watchdog::watched},
+    cli::{
+        exit::Code,
+        support::{panics::catch_panic, watchdog::watched},
+    },
     engine::sim::cancel::{has_stopped, set_stop_check},
     linux::support::waiting::{Deadline, INTERRUPTED, is_interrupted},
     protocols::blocks::program::release_child,
-    search::sweep::{JobExecutor, JobFn, WorkerStopReason},
+    search::{
+        block::PanicCatcher,
+        sweep::{JobExecutor, JobFn, WorkerStopReason},
+    },
 };
 use signal_hook::{
     consts::{SIGINT, SIGTERM},
@@ -121,6 +127,21 @@ pub(crate) fn with_time_limit<T>(limit: Duration, work: impl FnOnce() -> T) -> T
     let result = with_stop_check(work);
     DEADLINE.set(None);
     result
+}
+
+/// Returns a catcher of panics that cancels each of its runs after a deadline.
+pub(crate) fn catch_until(deadline: Option<Deadline>) -> Box<PanicCatcher> {
+    Box::new(move |run| {
+        if deadline.is_none() {
+            return catch_panic(run);
+        }
+        let outer = DEADLINE.replace(deadline);
+        set_stop_check(Some(should_stop));
+        let result = catch_panic(run);
+        DEADLINE.set(outer);
+        set_stop_check(Some(should_stop));
+        result
+    })
 }
 
 /// Calls `work`, and cancels the run that it is in at an interrupt or at the limit on texts.

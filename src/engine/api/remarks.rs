@@ -30,6 +30,30 @@ pub(crate) struct Remarks {
     pub(crate) request_errors: Table<&'static str, Option<String>>,
     /// The paths that may be the executables, scripts and archives of a cluster's programs.
     pub(crate) programs: Set<PathBuf>,
+    pub(crate) influences: Influences,
+}
+
+/// What of the machine has reached one run, and could make another run of its seed differ.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Influences {
+    /// The machine's files and directories that the program has opened, each with a hash of its size
+    /// and time.
+    pub(crate) files: Table<PathBuf, u64>,
+    /// Whether the processor has told the program that it has the instruction `rdrand`.
+    pub(crate) offers_rdrand: bool,
+}
+
+impl Influences {
+    /// Lists the files that two runs have found in different versions.
+    pub(crate) fn changed_files<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = &'a PathBuf> {
+        let has_changed = |(path, version): &(&PathBuf, &u64)| {
+            other.files.get(*path).is_some_and(|it| it != *version)
+        };
+        self.files.iter().filter(has_changed).map(|(path, _)| path)
+    }
 }
 
 impl Remarks {
@@ -45,6 +69,10 @@ impl Remarks {
             self.written_outside.retain(|path| *path < first_dropped);
         }
         self.has_preempted |= other.has_preempted;
+        self.influences.offers_rdrand |= other.influences.offers_rdrand;
+        for (path, version) in &other.influences.files {
+            self.influences.files.or_insert_with(path.clone(), || *version);
+        }
         self.programs.extend(other.programs.iter().cloned());
         for (line, is_sent) in &other.admin_requests {
             *self.admin_requests.entry_or_default(line.clone()) |= is_sent;

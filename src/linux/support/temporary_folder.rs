@@ -56,6 +56,25 @@ fn parent(is_shared: bool) -> PathBuf {
     named.filter(is_reachable).unwrap_or_else(|| if is_roomy { MEMORY.0 } else { "/tmp" }.into())
 }
 
+/// Fails unless the file system of one of our folders has room for so many bytes. An error completes
+/// "the program …".
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn check_room(folder: &Path, bytes: u64) -> Result<(), String> {
+    let Ok(space) = rustix::fs::statvfs(folder) else { return Ok(()) };
+    // A file system without a limit reports no blocks, or no inodes, at all.
+    let lacks_blocks =
+        0 < space.f_blocks && space.f_bavail * space.f_frsize < FREE_BYTES_MIN + bytes;
+    let lacks_inodes = 0 < space.f_files && space.f_favail == 0;
+    if lacks_blocks || lacks_inodes {
+        return Err(format!(
+            "has run out of space in the temporary folder {}\nfree some space there, or name another \
+             folder with `TMPDIR`",
+            folder.parent().unwrap_or(folder).display()
+        ));
+    }
+    Ok(())
+}
+
 /// Creates a folder that only we can list and change, but that the server's user can pass through.
 fn create_passable(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(path)?;
@@ -102,14 +121,9 @@ impl TemporaryFolder {
         Ok(folder)
     }
 
-    /// Returns the folder that has this one, if its file system has no room left.
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-    pub(crate) fn parent_if_full(&self) -> Option<&Path> {
-        let space = rustix::fs::statvfs(&self.path).ok()?;
-        // A file system without a limit reports no blocks, or no inodes, at all.
-        let lacks_blocks = 0 < space.f_blocks && space.f_bavail * space.f_frsize < FREE_BYTES_MIN;
-        let lacks_inodes = 0 < space.f_files && space.f_favail == 0;
-        self.path.parent().filter(|_| lacks_blocks || lacks_inodes)
+    pub(crate) fn check_room(&self) -> Result<(), String> {
+        check_room(&self.path, 0)
     }
 
     pub(crate) fn remove(&self) {
@@ -135,6 +149,11 @@ pub(crate) struct Subfolder(pub(crate) PathBuf);
 impl Subfolder {
     pub(crate) fn data(&self) -> PathBuf {
         self.0.join("data")
+    }
+
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    pub(crate) fn check_room(&self, bytes: u64) -> Result<(), String> {
+        check_room(self.0.parent().expect("it is in a temporary folder"), bytes)
     }
 }
 

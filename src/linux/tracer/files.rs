@@ -11,13 +11,17 @@ mod outside;
 mod private_files;
 
 use super::{
+    Halt,
     folder::Folder,
     inodes::{FileKey, Inodes},
     paths::Paths,
     sync_errors::SyncErrors,
 };
 use crate::{
-    base::table::{Set, Table},
+    base::{
+        digest::digest,
+        table::{Set, Table},
+    },
     engine::{
         api::{
             prepared_folder::{Attributes, PreparedFolder},
@@ -51,6 +55,8 @@ pub(super) struct Files {
     /// The real paths and the modes of the folder's sockets and named pipes.
     special_files: Vec<(PathBuf, u32)>,
     pub(super) outside: Outside,
+    /// The machine's files that this boot has opened, each with the version that it has first found.
+    pub(super) opened_versions: Table<PathBuf, u64>,
 }
 
 impl Files {
@@ -71,6 +77,7 @@ impl Files {
             attributes: Table::new(),
             special_files: Vec::new(),
             outside: Outside::default(),
+            opened_versions: Table::new(),
         })
     }
 
@@ -114,6 +121,11 @@ impl Files {
         Ok(private)
     }
 
+    pub(super) fn note_version(&mut self, path: &Path, file: &Metadata) {
+        let version = || digest(&(file.len(), file.mtime(), file.mtime_nsec())).fold.short();
+        self.opened_versions.or_insert_with(path.to_owned(), version);
+    }
+
     /// Notes a change of the directory that has, or had, an entry.
     pub(super) fn note_entry_change(&mut self, path: &Path, time: Duration) {
         self.outside.forget_name(path);
@@ -121,6 +133,11 @@ impl Files {
         if let Some(metadata) = directory.and_then(|found| found.real.metadata().ok()) {
             self.inodes.note_change(FileKey::of(&metadata), time);
         }
+    }
+
+    /// Fails before a write could get an error that no simulated fault explains.
+    pub(super) fn check_room(&self, bytes: u64) -> Result<(), Halt> {
+        self.scratch.check_room(bytes).map_err(Halt::Misbehaved)
     }
 
     /// Returns a path that the program cannot name, for a file of the tracer.

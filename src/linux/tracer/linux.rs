@@ -19,6 +19,7 @@ use std::{
     os::{fd::RawFd, unix::process::CommandExt as _},
     process::Command,
     ptr,
+    time::Duration,
 };
 
 /// A `siginfo_t`.
@@ -119,6 +120,18 @@ pub(super) fn queue_signal(
 pub(super) fn stop_thread(process: Pid, thread: Pid) {
     // SAFETY: the call takes only numbers.
     unsafe { libc::syscall(libc::SYS_tgkill, process.as_raw(), thread.as_raw(), libc::SIGSTOP) };
+}
+
+/// Returns the processor time that a process has used, far more exactly than `/proc` does.
+pub(super) fn processor_time(process: Pid) -> Option<Duration> {
+    let mut clock = 0;
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: each call writes only the local that it gets.
+    let is_known = unsafe {
+        libc::clock_getcpuclockid(process.as_raw(), &raw mut clock) == 0
+            && libc::clock_gettime(clock, &raw mut time) == 0
+    };
+    is_known.then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
 }
 
 #[allow(unused_unsafe, reason = "the instruction is safe only in newer versions of Rust")]

@@ -32,7 +32,10 @@ use super::{
 };
 use crate::{
     base::table::Table,
-    engine::api::tracer::{KernelModel, SystemCall},
+    engine::{
+        api::tracer::{KernelModel, SystemCall},
+        sim::cancel::unwind_if_cancelled,
+    },
     linux::kernel::{
         Id, Kernel,
         clock::ClockKind,
@@ -210,6 +213,8 @@ pub(super) struct Machine {
     pub(super) uses_direct_io: bool,
     /// Whether a thread was stopped in a computation, so that the run may not repeat.
     pub(super) has_preempted: bool,
+    /// Whether the machine cannot hide `rdrand` from it.
+    pub(super) sees_rdrand: bool,
     has_root_executed: bool,
     traces_deferred_calls: bool,
     _core: Option<Rc<Core>>,
@@ -253,6 +258,7 @@ impl Machine {
             watches_files: false,
             uses_direct_io: false,
             has_preempted: false,
+            sees_rdrand: false,
             has_root_executed: false,
             traces_deferred_calls: false,
             _core: core,
@@ -462,6 +468,9 @@ impl Machine {
 }
 
 fn check(alarm: &Alarm) -> Result<(), Halt> {
+    if alarm.take_poll() {
+        unwind_if_cancelled();
+    }
     match alarm.ringing() {
         None => Ok(()),
         Some(Ringing::TimedOut) => Err(Halt::TimedOut),

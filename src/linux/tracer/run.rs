@@ -21,7 +21,7 @@ use crate::{
         api::{
             prepared_folder::{Preparation, PreparedFolder},
             private_files::PrivateFiles,
-            remarks::Remarks,
+            remarks::{Influences, Remarks},
             tracer::{CallOutcome, Interruption, KernelModel, Observations, Refusal, Step, Tracer},
         },
         sim::cancel::{RunCancelled, unwind_if_cancelled},
@@ -321,6 +321,7 @@ impl RunTracer {
         let machine = self.machine.as_mut().expect("the first step is a boot");
         let limit = real_duration(limit);
         alarm.set(machine.group.leader(), limit);
+        let _clearing = alarm.clear_on_unwind();
         let mut surroundings =
             Surroundings { files, refusals: &mut self.refusals, alarm, disk, limit };
         match (run(machine, &mut surroundings), alarm.clear()) {
@@ -347,6 +348,10 @@ impl RunTracer {
                 .map(|it| it.display().to_string())
                 .collect(),
             has_preempted: machine.has_preempted,
+            influences: Influences {
+                files: std::mem::take(&mut files.opened_versions),
+                offers_rdrand: machine.sees_rdrand,
+            },
             ..Remarks::default()
         });
         Some(files)
@@ -375,14 +380,10 @@ impl RunTracer {
         }
         // The program has then got errors that no simulated fault explains.
         let scratch = self.tracing.scratch.get().and_then(|scratch| scratch.as_ref().ok());
-        if let Some(folder) = scratch.and_then(TemporaryFolder::parent_if_full)
+        if let Some(Err(reason)) = scratch.map(TemporaryFolder::check_room)
             && !matches!(halt, Halt::Interrupted)
         {
-            return Interruption::Misbehaved(format!(
-                "has run out of space in the temporary folder {}\nfree some space there, or name \
-                 another folder with `TMPDIR`",
-                folder.display()
-            ));
+            return Interruption::Misbehaved(reason);
         }
         let failure = match halt {
             Halt::Interrupted => std::panic::resume_unwind(Box::new(RunCancelled)),

@@ -14,7 +14,7 @@ mod difference;
 mod tapes;
 
 pub(crate) use admin::AdminRequest;
-pub(crate) use difference::Difference;
+pub(crate) use difference::{Cause, Difference};
 
 use super::program::fail_seed;
 use crate::{
@@ -211,9 +211,9 @@ fn tape_of(run: &RunRecord) -> Option<&Arc<Tape>> {
 }
 
 /// Compares what a program has done in two runs that have both ended.
-pub(crate) fn find_difference(one: &RunRecord, other: &RunRecord) -> Option<Difference> {
+pub(crate) fn find_difference(one: &RunRecord, other: &RunRecord) -> Option<(Difference, Cause)> {
     let [one, other] = [one, other].map(|run| run.tape.get::<FinishedTape>()?.get());
-    difference::between(one?, other?)
+    Some((difference::between(one?, other?)?, Cause::of(one?, other?)))
 }
 
 /// One run's use of the program. Dropping it ends the process.
@@ -404,8 +404,9 @@ impl TracedRun {
     pub(crate) fn finish(self) {
         let tape = match self.source {
             Source::Tape(tape) => tape,
-            Source::Program(mut tracer, tape) => {
+            Source::Program(mut tracer, mut tape) => {
                 let mut remarks = tracer.finish();
+                tape.influences = std::mem::take(&mut remarks.influences);
                 remarks.add(&self.remarks);
                 let Shared { launcher, remarks: all, .. } = &*self.program.0;
                 launcher.add_remarks(&remarks);

@@ -202,9 +202,8 @@ impl Search<'_> {
             known: &head.known,
             catch: &|function| catch_panic(function),
         };
-        let mut progress = Progress::new(environment, &head);
-        let swept = sweep(&params, &threads, &mut |_, stats| progress.add(stats.seeds));
-        progress.bar.finish_and_clear();
+        let progress = Progress::new(environment, &head, &threads);
+        let swept = sweep(&params, &progress, &mut |_, stats| progress.add_block(stats.seeds));
         if swept.ending == SweepStopReason::Interrupted {
             return Err(Code::Interrupted);
         }

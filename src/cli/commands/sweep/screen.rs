@@ -17,9 +17,11 @@ use crate::{
             loading::has_fixed_expect,
             panics::{catch_panic, displayed},
             summary::{Summary, variant_name},
+            threads::catch_until,
         },
     },
     engine::observe::outline::NO_TEXT,
+    linux::support::waiting::Deadline,
     report::{
         panic::without_traceback,
         screen::story_text,
@@ -45,6 +47,8 @@ pub(crate) struct Screens<'a> {
     is_only_scenario: bool,
     /// Whether each unexpected failure is shrunk and told afterwards, so that it needs no story here.
     tells_shrunk_stories: bool,
+    /// The time at which the runs for the notes on a failure are cancelled.
+    pub(super) notes_end_at: Option<Deadline>,
     has_printed: bool,
     /// The screens that follow the lines of the passing scenarios.
     deferred: String,
@@ -62,6 +66,7 @@ impl<'a> Screens<'a> {
             is_verbose,
             is_only_scenario: scenarios == 1,
             tells_shrunk_stories: false,
+            notes_end_at: None,
             has_printed: false,
             deferred: String::new(),
             objects: Vec::new(),
@@ -108,11 +113,12 @@ impl<'a> Screens<'a> {
         if let (Some(plan), Some(seed)) =
             (plan, failing.filter(|_| swept.ending != SweepStopReason::Interrupted))
         {
-            let note = result_under_ext4(plan, Seed(seed));
+            let catch = &*catch_until(self.notes_end_at);
+            let note = result_under_ext4(plan, Seed(seed), catch);
             self.add_text(&note.unwrap_or_default());
             for (fingerprint, failure) in failures.iter().take(FAILURES_WITH_NOTES_MAX) {
                 let property = Some(fingerprint.property.as_str());
-                self.add_text(&needed_hazards(plan, Seed(failure.smallest), property));
+                self.add_text(&needed_hazards(plan, Seed(failure.smallest), property, catch));
             }
         }
     }

@@ -98,8 +98,13 @@ impl Call<'_, '_> {
         }
         let existing = location.real.metadata().ok();
         let reads = flags & (libc::O_WRONLY | libc::O_TRUNC | libc::O_PATH) == 0;
-        if reads && existing.is_some() {
+        if let Some(found) = existing.as_ref().filter(|_| reads) {
             self.files.folder.note_opened(&location.real);
+            if matches!(location.layer, Layer::Machine | Layer::Shared)
+                && (found.is_file() || found.is_dir())
+            {
+                self.files.note_version(&location.seen, found);
+            }
         }
         match existing {
             Some(found) if found.file_type().is_fifo() && flags & libc::O_PATH == 0 => {

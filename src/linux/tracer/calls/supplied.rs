@@ -1,7 +1,7 @@
 //! The files in `/etc`, `/proc` and `/sys` that describe the machine and its processes.
 //!
 //! ```text
-//!   names, users, processors, memory, a process's status ──▶ written by the tracer
+//!   names, users, mounts, processors, memory, status     ──▶ written by the tracer
 //!   settings, and a process's descriptors and arguments  ──▶ the machine's own
 //!   all else in /proc and /sys                           ──▶ missing, because it changes by itself
 //! ```
@@ -31,6 +31,7 @@ use std::{
     ffi::OsStr,
     fs,
     path::{Path, PathBuf},
+    sync::LazyLock,
 };
 
 /// The entries of a process that are the same in every run.
@@ -62,10 +63,23 @@ pub(super) const PROC_PREFIX: &str = "_proc_";
 /// Every process reports this size, in pages.
 const PROCESS_PAGES: u64 = 8192;
 
+/// The file systems that `stat` and `statfs` describe. The machine's come and go.
+const MOUNTS: &str =
+    "/dev/root / ext4 rw,noatime 0 0\nproc /proc proc rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n";
+const MOUNT_INFO: &str = "1 0 0:1 / / rw,noatime - ext4 /dev/root rw\n\
+                          2 1 0:3 / /proc rw - proc proc rw\n\
+                          3 1 0:2 / /dev/shm rw - tmpfs tmpfs rw\n";
+
+/// They are read once, because installing a package can add a user between two runs.
+static USERS: LazyLock<String> = LazyLock::new(|| text_of("/etc/passwd"));
+static GROUPS: LazyLock<String> = LazyLock::new(|| text_of("/etc/group"));
+
+fn text_of(path: &str) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+}
+
 /// Returns the content of a file that stays the same during a run.
 fn constant_file(path: &str, host: &Host) -> Option<String> {
-    let machines =
-        || fs::read(path).map(|it| String::from_utf8_lossy(&it).into_owned()).unwrap_or_default();
     let kibibytes = MEMORY_BYTES / 1024;
     Some(match path {
         "/etc/hosts" => {
@@ -78,9 +92,9 @@ fn constant_file(path: &str, host: &Host) -> Option<String> {
         "/etc/nsswitch.conf" => "passwd: files\ngroup: files\nhosts: files\n".to_owned(),
         // The machine's own entry for the id comes first, if it has one.
         "/etc/passwd" => {
-            format!("{}\nsplitbrain:x:{USER}:{USER}::/tmp:/bin/sh\n", machines().trim_end())
+            format!("{}\nsplitbrain:x:{USER}:{USER}::/tmp:/bin/sh\n", USERS.trim_end())
         }
-        "/etc/group" => format!("{}\nsplitbrain:x:{USER}:\n", machines().trim_end()),
+        "/etc/group" => format!("{}\nsplitbrain:x:{USER}:\n", GROUPS.trim_end()),
         "/proc/cpuinfo" => (0..PROCESSORS)
             .map(|it| {
                 format!("processor\t: {it}\nmodel name\t: simulated\ncpu MHz\t\t: 2000.000\n\n")
@@ -144,6 +158,9 @@ impl Call<'_, '_> {
             ["dev", "stderr"] => self.process_entry(self.process, &["fd", "2"]),
             ["dev", "fd", ..] => self.process_entry(self.process, &names[1..]),
             ["dev" | "etc", ..] | ["proc", "self" | "thread-self"] => Ok(None),
+            ["proc", "mounts"] if self.machine.model.is_measured() => {
+                self.process_entry(self.process, &["mounts"])
+            }
             ["proc", "self", ..] => self.process_entry(self.process, &names[2..]),
             ["proc", "thread-self", ..] => self.process_entry(self.thread, &names[2..]),
             ["proc", name, ..] if name.parse::<i32>().is_ok() => {
@@ -208,6 +225,8 @@ impl Call<'_, '_> {
                 let process = self.owner_of(id);
                 bytes_of(&self.machine.process(process).program.vector)
             }
+            ["mounts"] if self.machine.model.is_measured() => MOUNTS.into(),
+            ["mountinfo"] if self.machine.model.is_measured() => MOUNT_INFO.into(),
             ["statm"] => format!("{PROCESS_PAGES} {PROCESS_PAGES} 0 0 0 0 0\n").into_bytes(),
             [name @ ("stat" | "status")] => {
                 self.describe_status(id, real, name == "stat")?.into_bytes()

@@ -60,6 +60,9 @@ impl Call<'_, '_> {
 
     pub(super) fn write_file(&mut self, key: FileKey, write: &Transfer) -> Served {
         let target = self.target(write.descriptor)?;
+        if target.starts_with(self.files.paths.root()) {
+            self.files.check_room(DISK_BYTES_MAX.min(write.buffers.length() as u64))?;
+        }
         self.note_write(key, &target);
         let Some((path, file_length)) = self.files.folder.traced_file(&target) else {
             return Ok(Reply::Pass);

@@ -47,7 +47,8 @@ impl Machine {
         let (tracee, group) = self.tracee(id);
         let program = layout::fix(tracee, group, &root, &credentials, &random)?;
         // Where the machine cannot trap `cpuid`, only programs that use `rdrand` differ between runs.
-        tracee.run(group, libc::SYS_arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0])?;
+        let result = tracee.run(group, libc::SYS_arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0])?;
+        self.sees_rdrand = result < 0 && is_x86_feature_detected!("rdrand");
         self.process(id).program = program;
         Ok(())
     }

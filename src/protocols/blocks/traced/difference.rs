@@ -7,6 +7,7 @@
 
 use super::tapes::{Entry, Hashes, Tape};
 use crate::engine::api::tracer::{FileCall, SystemCall};
+use std::path::PathBuf;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Difference {
@@ -14,6 +15,26 @@ pub(crate) enum Difference {
     Calls(String),
     /// Only written bytes differ. The text names the first write that has such.
     Bytes(String),
+}
+
+/// What may explain a difference.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The program has opened these files or directories of the machine, which have changed.
+    Files(Vec<PathBuf>),
+    Rdrand,
+    Unknown,
+}
+
+impl Cause {
+    pub(super) fn of(one: &Tape, other: &Tape) -> Self {
+        let files: Vec<_> = one.influences.changed_files(&other.influences).cloned().collect();
+        match files[..] {
+            [] if one.influences.offers_rdrand => Self::Rdrand,
+            [] => Self::Unknown,
+            _ => Self::Files(files),
+        }
+    }
 }
 
 pub(super) fn between(one: &Tape, other: &Tape) -> Option<Difference> {

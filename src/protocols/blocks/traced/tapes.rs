@@ -10,7 +10,10 @@
 use crate::{
     base::{digest::StableHasher, ids::Seed},
     engine::{
-        api::tracer::{CallResult, FileCall, Interruption, Observations, SystemCall},
+        api::{
+            remarks::Influences,
+            tracer::{CallResult, FileCall, Interruption, Observations, SystemCall},
+        },
         sim::setup::RunSetup,
     },
 };
@@ -48,6 +51,7 @@ pub(super) struct Entry {
 pub(super) struct Tape {
     pub(super) entries: Vec<Entry>,
     pub(super) has_failed: bool,
+    pub(super) influences: Influences,
     /// An estimate of the memory of all entries so far.
     bytes: usize,
     /// `None` unless entries were dropped.
