@@ -32,9 +32,9 @@ lint() {
     "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['.ci']" .ci tests/ci
     "$bin/ruff" format --no-cache --config "$CONFIG" --check .ci tests/ci
     "$bin/mypy" --config-file "$CONFIG" .ci/*.py tests/ci
-    "$bin/ruff" check --no-cache --config "$CONFIG" tests/{benches,engines,paxos,servers} tests/hashes.py
-    "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/{benches,engines,paxos,servers} tests/hashes.py
-    "$bin/mypy" --config-file "$CONFIG" tests/benches/{judge,growth,edits,servers,sweeps,tracing}.py tests/paxos tests/hashes.py
+    "$bin/ruff" check --no-cache --config "$CONFIG" tests/{benches,engines,kernel,paxos,servers} tests/hashes.py
+    "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/{benches,engines,kernel,paxos,servers} tests/hashes.py
+    "$bin/mypy" --config-file "$CONFIG" tests/benches/{judge,growth,edits,servers,sweeps,tracing}.py tests/kernel/cpython tests/paxos tests/hashes.py
     "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['tests/course']" tests/course
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/course
     "$bin/mypy" --config-file "$CONFIG" tests/course
