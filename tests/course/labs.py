@@ -81,7 +81,7 @@ ENDURANCE: dict[str, list[tuple[str, list[str]]]] = {
         ("4_partitions.ron", ["faults.seconds=None"]),
         ("9_old_values.ron", ["faults.restarts=None"]),
     ],
-    "saga": [("8_long_outage.ron", ["faults.seconds=None"])],
+    "saga": [("8_long_outage.ron", ["faults.seconds=None", "faults.no_inventory_at_all=None"])],
     "two-phase-commit": [
         (
             "5_long_outage.ron",
