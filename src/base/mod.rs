@@ -42,6 +42,8 @@ pub mod list;
 
 pub mod order;
 
+pub(crate) mod cycle;
+
 pub mod settings;
 
 pub mod text;

@@ -294,5 +294,10 @@ corrections! {
         /// a limit, a file has three times, and locks report a deadlock. A preparation's temporary
         /// files stay.
         MeasuredKernel,
+
+        // The patterns
+
+        /// An audit of `TwoPhaseCommit` locks and reads every account, and returns the sum.
+        AuditsRead,
     }
 }

@@ -19,7 +19,7 @@ mod hash_map;
 mod paged_map;
 mod set;
 
-pub(crate) use dense_map::DenseMap;
+pub(crate) use dense_map::{DenseKey, DenseMap};
 pub(crate) use hash_index::HashIndex;
 pub(crate) use hash_map::StableHashMap;
 pub use paged_map::PagedMap;

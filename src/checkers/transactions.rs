@@ -7,5 +7,7 @@ pub(super) mod atomic_commit;
 pub(super) mod conservation;
 pub(super) mod durability;
 pub(super) mod garbage_collection;
+pub(super) mod heuristics;
 pub(super) mod isolation;
 pub(super) mod no_blocking;
+pub(super) mod no_deadlock;

@@ -103,6 +103,12 @@ pub trait Workload: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// Returns the accounts that its transfers may name, which an audit reads. Empty if unknown.
+    #[doc(hidden)]
+    fn accounts(&self) -> Vec<std::ops::RangeInclusive<u32>> {
+        Vec::new()
+    }
+
     /// Receives the protocol's custom request types, for a workload that parses its requests from a
     /// file. Called once, before every other method except [`Workload::named`].
     fn learn(&mut self, _types: &[&'static CustomTypeInfo]) -> Vec<Diagnostic> {

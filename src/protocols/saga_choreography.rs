@@ -50,7 +50,10 @@ use crate::{
             context,
             protocol::Protocol,
         },
-        events::facts::{SagaOutcome, StepKind},
+        events::{
+            custom::{CustomType as _, CustomTypeInfo},
+            facts::{SagaOutcome, StepKind},
+        },
     },
     protocols::{
         blocks::broker::{
@@ -62,13 +65,14 @@ use crate::{
     vocabulary::{
         events,
         orders::{CANCEL_ORDER_REQUEST, OrderRequest, PLACE_ORDER_REQUEST},
+        patterns::UndoRefused,
     },
 };
 use local_txn::{
     AccountKind, ReceivedEvents, Saga, StepEffect, StepOutcome, Transfer, opening_balance,
 };
 use serde::{Deserialize, Serialize};
-use settings::{Action, PlannedStep, ROOT, RefusalRule, StepConfig, bit};
+use settings::{Action, PlannedStep, ROOT, StepConfig, bit};
 
 pub use local_txn::LocalTxn;
 pub use settings::Config;
@@ -77,6 +81,7 @@ pub mod settings;
 
 mod captions;
 mod card;
+mod failed_undo;
 mod guarantees;
 mod messaging;
 
@@ -125,6 +130,8 @@ pub enum StepEvent {
     Undid(u16),
     /// A request to abort the step unless it has already run.
     Cancel(u16),
+    /// The step is aborted, but its compensation or a later step's has failed.
+    UndoFailed(u16),
 }
 
 debug_text!(StepEvent {
@@ -132,6 +139,7 @@ debug_text!(StepEvent {
     Self::Failed(step) => "Failed(step {step:?})";
     Self::Undid(step) => "Undid(step {step:?})";
     Self::Cancel(step) => "Cancel(step {step:?})";
+    Self::UndoFailed(step) => "UndoFailed(step {step:?})";
 });
 
 crate::settings! {
@@ -238,6 +246,8 @@ crate::steps! {
         DeadLetter => "saga.termination",
         /// The broker syncs a dead letter before consumers move past it.
         ForceDeadLetter => "saga.termination",
+        /// A service that gives up a compensation says so, instead of announcing it as done.
+        EscalateFailedUndo => "saga.no_skipped_compensation",
     }
 }
 
@@ -276,6 +286,7 @@ impl Protocol for SagaChoreography {
     const SUMMARY: &'static str = "services run a saga by reacting to each other's events";
     const UNDERSTANDS: &'static [RequestKind] =
         &[PLACE_ORDER_REQUEST, RequestKind::Transfer, CANCEL_ORDER_REQUEST];
+    const WORDS: &'static [&'static CustomTypeInfo] = &[UndoRefused::INFO];
     const EXAMPLE_WORKLOAD: &'static str = r#"Orders(clients: 1, rate: "20/s", until: "2s")"#;
     const EXAMPLE_CHECKS: &'static str = "Saga, Progress";
     const PROMISES: Guarantees<Config> = guarantees::GUARANTEES;
@@ -512,6 +523,7 @@ impl Service {
             StepEvent::Did(_)
             | StepEvent::Failed(_)
             | StepEvent::Undid(_)
+            | StepEvent::UndoFailed(_)
             | StepEvent::Cancel(_) => {
                 ctx.cancel_timer(Timer::SagaTimeout(saga_id));
                 LocalTxn { end: Some(SagaOutcome::Parked), ..skip_txn }
@@ -573,7 +585,8 @@ enum StepReaction {
 
 /// Event handling, common to all services.
 impl Service {
-    fn on_event(&mut self, at: Position, event: Event, ctx: &mut Ctx<'_>) {
+    /// Returns whether the event is consumed. Otherwise it must be delivered again.
+    fn on_event(&mut self, at: Position, event: Event, ctx: &mut Ctx<'_>) -> bool {
         let Event { saga: saga_id, order, what: step_event } = event;
         let saga = self.sagas.get(&saga_id).copied().unwrap_or_else(|| Saga::new(order));
         let received = saga.received.with(step_event);
@@ -583,7 +596,10 @@ impl Service {
             LocalTxn { at: Some(at), heard: Some(step_event), end, ..self.new_txn(saga_id, order) };
         let txn = match reaction {
             StepReaction::Execute => self.execute(txn, ctx),
-            StepReaction::Compensate => self.compensate(txn, saga, ctx),
+            StepReaction::Compensate => match self.try_to_compensate(txn, saga, received, ctx) {
+                Some(txn) => txn,
+                None => return false,
+            },
             StepReaction::Tombstone if ctx.step(Step::LeaveTombstone) => {
                 let effect = Some(StepEffect { fate: StepOutcome::Tombstone, moved: None });
                 LocalTxn {
@@ -599,10 +615,12 @@ impl Service {
             },
             StepReaction::None => txn,
         };
+        let end = txn.end;
         self.commit(txn, ctx);
         if let Some(end) = end {
             self.reply_to_clients(saga_id, end, ctx);
         }
+        true
     }
 
     /// Chooses the reaction from the step's state and the set of received events.
@@ -666,9 +684,7 @@ impl Service {
     }
 
     fn compensate(&self, txn: LocalTxn, saga: Saga, ctx: &mut Ctx<'_>) -> LocalTxn {
-        // The first step has no predecessor to notify.
-        let publishes =
-            (self.step_config.step != ROOT).then_some(StepEvent::Undid(self.step_config.step));
+        let publishes = self.to_predecessors(StepEvent::Undid);
         if !ctx.step(Step::Compensate) {
             return LocalTxn { publishes, ..txn };
         }
@@ -682,6 +698,12 @@ impl Service {
             publishes,
             ..txn
         }
+    }
+
+    /// Returns an event about this step, unless it is the first and so has no predecessor.
+    fn to_predecessors(&self, event: fn(u16) -> StepEvent) -> Option<StepEvent> {
+        let step = self.step_config.step;
+        (step != ROOT).then(|| event(step))
     }
 
     fn transfer_for(&self, order: Order, ctx: &Ctx<'_>) -> Option<Transfer> {
@@ -701,16 +723,11 @@ impl Service {
             return false;
         }
         let config = ctx.config();
+        let name = config.step_name(self.step_config.step);
         let balance = |account| self.balances.get(&account).copied().unwrap_or_default();
         let available = |account| opening_balance(account, config) + balance(account);
         transfer.is_some_and(|transfer| available(transfer.from) < transfer.amount)
-            || match &config.refuse {
-                RefusalRule::Never => false,
-                RefusalRule::Chance(chance) => ctx.chance("refuse", Topic(saga + 1), *chance),
-                RefusalRule::Always(names) => {
-                    names.iter().any(|name| name == config.step_name(self.step_config.step))
-                }
-            }
+            || config.refuse.refuses(name, ("refuse", Topic(saga + 1)), ctx)
     }
 }
 
@@ -764,19 +781,23 @@ impl StepEvent {
         match self {
             Self::Did(_) => EventKind::Did,
             Self::Failed(_) => EventKind::Failed,
-            Self::Undid(_) => EventKind::Undid,
+            Self::Undid(_) | Self::UndoFailed(_) => EventKind::Undid,
             Self::Cancel(_) => EventKind::Cancel,
         }
     }
 
-    /// Returns all possible events of a step.
+    /// Returns one event of a step for each of its topics.
     fn all(step: u16) -> [Self; 4] {
         [Self::Did(step), Self::Failed(step), Self::Undid(step), Self::Cancel(step)]
     }
 
     /// Returns the broker topic. There is one per step and event kind, partitioned by saga.
     fn topic(self) -> TopicId {
-        let (Self::Did(step) | Self::Failed(step) | Self::Undid(step) | Self::Cancel(step)) = self;
+        let (Self::Did(step)
+        | Self::Failed(step)
+        | Self::Undid(step)
+        | Self::UndoFailed(step)
+        | Self::Cancel(step)) = self;
         TopicId((self.kind() as u16) << STEP_BITS | step)
     }
 }

@@ -34,8 +34,8 @@
 //!
 //! Based on Garcia-Molina & Salem (1987) for backward, forward and mixed recovery, and Richardson
 //! (2018, *Microservices Patterns*, chapter 4) for pivots, retriable steps and countermeasures.
-//! Limits: finished sagas are never deleted; a crash restarts the saga timeout; partial recovery
-//! waits for a response from every step that it may keep.
+//! Refused compensations, alternative steps and the saga store have a file each. Limits: a crash
+//! restarts the saga timeout; partial recovery waits for a response from every step that it may keep.
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _},
@@ -46,7 +46,10 @@ use crate::{
             context,
             protocol::{CircuitState, Protocol},
         },
-        events::facts::{SagaOutcome, StepKind},
+        events::{
+            custom::{CustomType as _, CustomTypeInfo},
+            facts::{SagaOutcome, StepKind},
+        },
     },
     protocols::{
         blocks::{
@@ -58,23 +61,30 @@ use crate::{
     vocabulary::{
         events,
         orders::{CANCEL_ORDER_REQUEST, DECIDE_ORDER_REQUEST, OrderRequest, PLACE_ORDER_REQUEST},
+        patterns::{MessageDropped, MessageParked, PlannedAlternative, UndoRefused},
     },
 };
 use calls::{Call, CallKind, SendStatus, call_id};
 use journal::{Direction, Row, Saga, Sagas, StepState};
+use plan::Plan;
 use serde::{Deserialize, Serialize};
 use services::ServiceState;
-use settings::{AfterCrash, Plan, Recovery};
+use settings::{AfterCrash, Recovery};
 use std::sync::Arc;
+use store::{Effect, Input, Reply, Workers};
 
 pub use settings::Config;
 
 pub mod settings;
 
+mod alternatives;
 mod captions;
 mod card;
+mod failed_undo;
 mod guarantees;
 mod outline;
+mod plan;
+mod store;
 
 pub mod journal;
 
@@ -103,6 +113,8 @@ pub enum Message {
     Release(StepRequest),
     /// Acknowledges a `Release`.
     Released(StepId),
+    /// Reports that a compensation was rejected, so that its step is still in effect.
+    UndoRefused(StepId),
 }
 
 /// Identifies a step of a particular saga.
@@ -161,6 +173,24 @@ pub enum Timer {
     SagaTimeout(u64),
     /// Restarts a call that must eventually succeed.
     Again(CallId),
+    /// A worker's transaction has reached the saga store.
+    Commit {
+        /// The saga that the worker has loaded.
+        saga: u64,
+        /// The worker, from 1.
+        worker: u16,
+    },
+    /// Delivers a reply again that has found no saga.
+    Redeliver {
+        /// The step that the reply concerns.
+        at: StepId,
+        /// The reply.
+        reply: Reply,
+        /// The number of this redelivery, from 1.
+        nth: u16,
+    },
+    /// Deletes a finished saga.
+    Purge(u64),
 }
 
 debug_text!(Timer {
@@ -169,6 +199,9 @@ debug_text!(Timer {
     Self::Call(inner) => "{inner:?}";
     Self::SagaTimeout(saga) => "SagaTimeout(saga {saga:?})";
     Self::Again(id) => "Again({})", formatting::call_text(*id);
+    Self::Commit { saga, worker } => "Commit(saga {saga:?}, worker {worker:?})";
+    Self::Redeliver { at, reply, nth } => "Redeliver({reply:?} {at:?}, redelivery {nth:?})";
+    Self::Purge(saga) => "Purge(saga {saga:?})";
 });
 
 embed!(rpc::Timer as Timer::Call);
@@ -215,6 +248,16 @@ crate::steps! {
         HoldSemanticLock => "saga.dirty_read",
         /// The orchestrator releases a saga's semantic locks when it ends.
         ReleaseLock => "saga.termination",
+        /// The orchestrator parks a saga whose compensation it gives up, instead of reporting it as
+        /// compensated.
+        EscalateFailedUndo => "saga.no_skipped_compensation",
+        /// A worker of the saga store sends its calls only after its commit, so that no reply
+        /// arrives before the state that expects it.
+        SendAfterCommit => "saga.termination",
+        /// A worker commits only if no other one has changed the saga since it was loaded.
+        CheckVersion => "saga.termination",
+        /// The orchestrator compensates an unanswered step before it starts the step's alternative.
+        UndoBeforeAlternative => "saga.termination",
     }
 }
 
@@ -239,6 +282,8 @@ pub struct Orchestrator {
     plan: Arc<Plan>,
     // Lost in a crash.
     caller: Caller<Call>,
+    #[serde(skip_serializing_if = "Workers::is_idle")]
+    workers: Workers,
 }
 
 impl Protocol for SagaOrchestration {
@@ -246,6 +291,8 @@ impl Protocol for SagaOrchestration {
     const SUMMARY: &'static str = "an orchestrator runs local transactions and their compensations";
     const UNDERSTANDS: &'static [RequestKind] =
         &[PLACE_ORDER_REQUEST, RequestKind::Transfer, CANCEL_ORDER_REQUEST, DECIDE_ORDER_REQUEST];
+    const WORDS: &'static [&'static CustomTypeInfo] =
+        &[UndoRefused::INFO, PlannedAlternative::INFO, MessageDropped::INFO, MessageParked::INFO];
     const EXAMPLE_WORKLOAD: &'static str = r#"Orders(clients: 1, rate: "20/s", until: "2s")"#;
     const EXAMPLE_CHECKS: &'static str = "Saga, Progress";
     const PROMISES: Guarantees<Config> = guarantees::GUARANTEES;
@@ -259,17 +306,15 @@ impl Protocol for SagaOrchestration {
 
     fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
         let Self::Orchestrator(orchestrator) = self else { return ctx.reply(op, Answer::NotDone) };
-        match OrderRequest::of(operation) {
+        let input = match OrderRequest::of(operation) {
             Some(OrderRequest::Place { customer, item, quantity }) => {
-                let quantity = quantity.into();
-                orchestrator.begin(op, Order { customer, item, quantity }, ctx);
+                Input::Order(op, Order { customer, item, quantity: quantity.into() })
             }
-            Some(OrderRequest::Cancel { order }) => orchestrator.cancel(op, order, ctx),
-            Some(OrderRequest::Decide { order, way }) => {
-                orchestrator.on_operator_decision(op, order, way, ctx);
-            }
-            None => ctx.reply(op, Answer::NotDone),
-        }
+            Some(OrderRequest::Cancel { order }) => Input::Cancel { op, order },
+            Some(OrderRequest::Decide { order, way }) => Input::operator(op, order, way),
+            None => return ctx.reply(op, Answer::NotDone),
+        };
+        orchestrator.submit(input, ctx);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
@@ -279,22 +324,25 @@ impl Protocol for SagaOrchestration {
             (Self::Service(service), Message::Release(request)) => {
                 service.on_release(from, request, ctx);
             }
-            (Self::Orchestrator(orchestrator), Message::Did(step_id)) => {
-                orchestrator.on_did(step_id, ctx);
+            (Self::Orchestrator(node), Message::Did(at)) => node.on_reply(Reply::Did, at, ctx),
+            (Self::Orchestrator(node), Message::Refused(at)) => {
+                node.on_reply(Reply::Refused, at, ctx);
             }
-            (Self::Orchestrator(orchestrator), Message::Refused(step_id)) => {
-                orchestrator.on_refused(step_id, ctx);
+            (Self::Orchestrator(node), Message::Undid(at)) => node.on_reply(Reply::Undid, at, ctx),
+            (Self::Orchestrator(node), Message::UndoRefused(at)) => {
+                node.on_reply(Reply::UndoRefused, at, ctx);
             }
-            (Self::Orchestrator(orchestrator), Message::Undid(step_id)) => {
-                orchestrator.on_undid(step_id, ctx);
-            }
-            (Self::Orchestrator(orchestrator), Message::Released(step_id)) => {
-                orchestrator.on_released(step_id, ctx);
+            (Self::Orchestrator(node), Message::Released(at)) => {
+                node.on_reply(Reply::Released, at, ctx);
             }
             (Self::Orchestrator(_), Message::Do(_) | Message::Undo(_) | Message::Release(_))
             | (
                 Self::Service(_),
-                Message::Did(_) | Message::Refused(_) | Message::Undid(_) | Message::Released(_),
+                Message::Did(_)
+                | Message::Refused(_)
+                | Message::Undid(_)
+                | Message::UndoRefused(_)
+                | Message::Released(_),
             ) => unreachable!("{from} sent a message to the wrong role"),
         }
     }
@@ -303,8 +351,13 @@ impl Protocol for SagaOrchestration {
         let Self::Orchestrator(orchestrator) = self else { return };
         match timer {
             Timer::Call(timer) => orchestrator.on_call_timer(timer, ctx),
-            Timer::SagaTimeout(saga) => orchestrator.on_saga_timeout(saga, ctx),
+            Timer::SagaTimeout(saga) => orchestrator.submit(Input::Timeout(saga), ctx),
             Timer::Again(id) => orchestrator.retry_call(id, ctx),
+            Timer::Commit { worker, .. } => orchestrator.on_commit_due(worker, ctx),
+            Timer::Redeliver { at, reply, nth } => {
+                orchestrator.enqueue(Input::Reply(reply, at), nth, ctx);
+            }
+            Timer::Purge(saga) => orchestrator.purge(saga, ctx),
         }
     }
 
@@ -334,7 +387,8 @@ impl Protocol for SagaOrchestration {
         let plan = Arc::new(config.plan());
         if me == ORCHESTRATOR {
             let database = Database::new(Retention::Nothing);
-            Self::Orchestrator(Orchestrator { database, plan, caller: Caller::default() })
+            let caller = Caller::default();
+            Self::Orchestrator(Orchestrator { database, plan, caller, workers: Workers::default() })
         } else {
             Self::Service(ServiceState::new(plan))
         }
@@ -391,6 +445,7 @@ impl Protocol for SagaOrchestration {
             Message::Did(step_id)
             | Message::Refused(step_id)
             | Message::Undid(step_id)
+            | Message::UndoRefused(step_id)
             | Message::Released(step_id) => Topic(step_id.saga),
         }
     }
@@ -422,17 +477,38 @@ const ORCHESTRATOR: NodeId = NodeId(0);
 
 /// The orchestrator's forward execution of saga steps.
 impl Orchestrator {
+    #[inline]
+    fn handle(&mut self, input: Input, ctx: &mut Ctx<'_>) {
+        match input {
+            Input::Order(op, order) => self.begin(op, order, ctx),
+            Input::Reply(Reply::Did, step_id) => self.on_did(step_id, ctx),
+            Input::Reply(Reply::Refused, step_id) => self.on_refused(step_id, ctx),
+            Input::Reply(Reply::Undid, step_id) => self.on_undid(step_id, ctx),
+            Input::Reply(Reply::UndoRefused, step_id) => self.on_undo_refused(step_id, ctx),
+            Input::Reply(Reply::Released, step_id) => self.on_released(step_id, ctx),
+            Input::Abandoned(id, sent) => self.on_call_abandoned(id, sent, ctx),
+            Input::Timeout(saga) => self.on_saga_timeout(saga, ctx),
+            Input::Cancel { op, order } => self.cancel(op, order, ctx),
+            Input::Operator { op, order, is_undo } => {
+                self.on_operator_decision(op, order, is_undo, ctx);
+            }
+            Input::Recover(saga) => self.recover_saga(saga, ctx),
+        }
+    }
+
     fn begin(&mut self, op: OpId, order: Order, ctx: &mut Ctx<'_>) {
         let saga_id = u64::from(op.0);
         if self.saga(saga_id).is_some() {
             return; // A duplicate request.
         }
         if let Some(limit) = ctx.config().saga_timeout {
-            ctx.set_timer(limit, Timer::SagaTimeout(saga_id));
+            self.perform(Effect::SetTimer(limit, Timer::SagaTimeout(saga_id)), ctx);
         }
         let steps = self.plan.step_ids().map(|_| StepState::Waits).collect();
+        let course = Direction::Forward;
+        let alternatives = self.plan.alternatives;
         self.run_forward(
-            Saga { number: saga_id, order, course: Direction::Forward, steps, held: 0 },
+            Saga { number: saga_id, order, course, steps, held: 0, alternatives },
             ctx,
         );
     }
@@ -440,10 +516,11 @@ impl Orchestrator {
     /// Calls the steps that are ready, or completes the saga if all are done.
     fn run_forward(&mut self, mut saga: Saga, ctx: &mut Ctx<'_>) {
         let plan = self.plan.clone();
+        let achieved = saga.achieved();
         let ready: List<u16> =
-            plan.step_ids().filter(|&step| saga.is_ready(step, &plan, ctx)).collect();
+            plan.step_ids().filter(|&step| saga.is_ready(step, achieved, &plan, ctx)).collect();
         if ready.is_empty() {
-            let is_done = saga.steps.iter().all(|&state| state == StepState::Done);
+            let is_done = achieved.count_ones() as usize == saga.steps.len();
             return if is_done {
                 self.finish(saga, SagaOutcome::Done, ctx);
             } else {
@@ -461,7 +538,6 @@ impl Orchestrator {
     }
 
     fn on_did(&mut self, step_id: StepId, ctx: &mut Ctx<'_>) {
-        self.complete_call(CallKind::Do, step_id, ctx);
         let Some(mut saga) = self.saga(step_id.saga) else { return };
         if saga.step_state(step_id.step) != StepState::Called {
             return; // A duplicate or stale response.
@@ -474,7 +550,6 @@ impl Orchestrator {
     }
 
     fn on_refused(&mut self, step_id: StepId, ctx: &mut Ctx<'_>) {
-        self.complete_call(CallKind::Do, step_id, ctx);
         let Some(mut saga) = self.saga(step_id.saga) else { return };
         if saga.step_state(step_id.step) != StepState::Called {
             return;
@@ -493,6 +568,9 @@ impl Orchestrator {
         if self.is_finished(saga.number) {
             return self.log_progress(saga, ctx);
         }
+        if saga.course == Direction::Forward && saga.alternatives.replaces(step) {
+            return self.replace_step(saga, step, ctx);
+        }
         let must_succeed = self.plan.step(step).kind == StepKind::Retriable
             || (self.plan.step(step).kind == StepKind::Pivot
                 && saga.step_state(step) == StepState::Called)
@@ -504,7 +582,8 @@ impl Orchestrator {
             }
             _ if ctx.step(Step::Retry) => {
                 let step_id = StepId { saga: saga.number, step };
-                ctx.set_timer(ctx.config().pause, Timer::Again(call_id(CallKind::Do, step_id)));
+                let again = Timer::Again(call_id(CallKind::Do, step_id));
+                self.perform(Effect::SetTimer(ctx.config().pause, again), ctx);
             }
             _ => {}
         }
@@ -514,6 +593,7 @@ impl Orchestrator {
     fn rejection_kind(&self, step: u16, ctx: &Ctx<'_>) -> RejectionKind {
         match ctx.config().recovery {
             Recovery::Backward | Recovery::Partial => RejectionKind::Final,
+            _ if self.plan.alternatives.replaces(step) => RejectionKind::Final,
             Recovery::Manual if self.plan.step(step).kind == StepKind::Pivot => {
                 RejectionKind::Final
             }
@@ -539,7 +619,7 @@ impl Orchestrator {
         let is_past_pivot = match pivot.map(|step| saga.step_state(step)) {
             Some(StepState::Done) => ctx.step(Step::StopAtPivot),
             Some(StepState::Called) => ctx.step(Step::AwaitPivot),
-            Some(StepState::Waits | StepState::Refused | StepState::Undone) | None => false,
+            Some(_) | None => false,
         };
         if is_past_pivot {
             self.log_progress(saga, ctx);
@@ -547,14 +627,14 @@ impl Orchestrator {
         }
         saga.course = Direction::Backward;
         self.force_progress(Step::ForceTurn, saga.clone(), None, ctx);
-        ctx.cancel_timer(Timer::SagaTimeout(saga.number));
+        self.perform(Effect::CancelTimer(Timer::SagaTimeout(saga.number)), ctx);
         for step in plan.step_ids() {
             if self.is_awaited(&saga, step, ctx) {
                 continue;
             }
             let id = call_id(CallKind::Do, StepId { saga: saga.number, step });
-            self.caller.abandon(id, ctx);
-            ctx.cancel_timer(Timer::Again(id));
+            self.perform(Effect::AbandonCall(id), ctx);
+            self.perform(Effect::CancelTimer(Timer::Again(id)), ctx);
         }
         self.run_backward(saga, ctx);
         true
@@ -568,6 +648,9 @@ impl Orchestrator {
             plan.step_ids().filter(|&step| self.is_awaited(&saga, step, ctx)).collect();
         let has_compensated = saga.steps.contains(&StepState::Undone);
         let is_finished = to_compensate.is_empty() && awaited.is_empty();
+        if is_finished && saga.steps.contains(&StepState::UndoRefused) {
+            return self.park(saga, ctx);
+        }
         if is_finished || (has_compensated && !ctx.step(Step::UndoEverything)) {
             let keeps_any = plan.step_ids().any(|step| self.is_kept(&saga, step, ctx));
             let end = if keeps_any { SagaOutcome::Partial } else { SagaOutcome::Compensated };
@@ -593,7 +676,10 @@ impl Orchestrator {
 
     fn needs_compensation(&self, saga: &Saga, step: u16, ctx: &mut Ctx<'_>) -> bool {
         match saga.step_state(step) {
-            StepState::Waits | StepState::Refused | StepState::Undone => false,
+            StepState::Waits | StepState::Refused | StepState::Undone | StepState::UndoRefused => {
+                false
+            }
+            StepState::Replacing => true,
             StepState::Called => !self.may_keep(step, ctx) && ctx.step(Step::UndoUnanswered),
             StepState::Done => !self.is_kept(saga, step, ctx),
         }
@@ -619,10 +705,13 @@ impl Orchestrator {
     }
 
     fn on_undid(&mut self, step_id: StepId, ctx: &mut Ctx<'_>) {
-        self.complete_call(CallKind::Undo, step_id, ctx);
         let Some(mut saga) = self.saga(step_id.saga) else { return };
-        if saga.course == Direction::Backward && saga.step_state(step_id.step) != StepState::Undone
-        {
+        let is_expected = match saga.step_state(step_id.step) {
+            StepState::Undone => false,
+            StepState::Replacing => true,
+            _ => saga.course == Direction::Backward,
+        };
+        if is_expected {
             saga.set_step_state(step_id.step, StepState::Undone);
             self.advance(saga, ctx);
         }
@@ -642,7 +731,8 @@ impl Orchestrator {
             Some(saga) if saga.course == Direction::Forward => self.try_abort(saga, ctx),
             Some(_) | None => false,
         };
-        ctx.reply(op, if aborted { Answer::Done } else { Answer::NotDone });
+        let answer = if aborted { Answer::Done } else { Answer::NotDone };
+        self.perform(Effect::Answer(op, answer), ctx);
     }
 }
 
@@ -653,12 +743,20 @@ impl Orchestrator {
         for saga in sagas {
             if self.is_finished(saga.number) {
                 self.release_locks(&saga, ctx);
-            } else if saga.course == Direction::Backward
-                || ctx.config().after_crash == AfterCrash::Resume
-                || !self.try_abort(saga.clone(), ctx)
-            {
-                self.resume(saga, ctx);
+                self.schedule_purge(saga.number, ctx);
+            } else {
+                self.submit(Input::Recover(saga.number), ctx);
             }
+        }
+    }
+
+    fn recover_saga(&mut self, saga_id: u64, ctx: &mut Ctx<'_>) {
+        let Some(saga) = self.active_saga(saga_id) else { return };
+        if saga.course == Direction::Backward
+            || ctx.config().after_crash == AfterCrash::Resume
+            || !self.try_abort(saga.clone(), ctx)
+        {
+            self.resume(saga, ctx);
         }
     }
 
@@ -666,16 +764,20 @@ impl Orchestrator {
         let saga_id = saga.number;
         if saga.course == Direction::Forward {
             if let Some(limit) = ctx.config().saga_timeout {
-                ctx.set_timer(limit, Timer::SagaTimeout(saga_id));
+                self.perform(Effect::SetTimer(limit, Timer::SagaTimeout(saga_id)), ctx);
             }
             for step in self.plan.step_ids() {
-                match saga.step_state(step) {
-                    StepState::Refused => saga.set_step_state(step, StepState::Called), // An operator's retry.
-                    StepState::Called => {}
-                    StepState::Waits | StepState::Done | StepState::Undone => continue,
-                }
+                let kind = match saga.step_state(step) {
+                    StepState::Refused if !saga.alternatives.replaces(step) => {
+                        saga.set_step_state(step, StepState::Called); // An operator's retry.
+                        CallKind::Do
+                    }
+                    StepState::Called => CallKind::Do,
+                    StepState::Replacing => CallKind::Undo,
+                    _ => continue,
+                };
                 self.log_progress(saga.clone(), ctx);
-                self.call(CallKind::Do, StepId { saga: saga_id, step }, SendStatus::MaybeSent, ctx);
+                self.call(kind, StepId { saga: saga_id, step }, SendStatus::MaybeSent, ctx);
             }
         }
         if let Some(saga) = self.active_saga(saga_id) {

@@ -104,7 +104,9 @@ pub struct Chart {
 }
 
 /// The beginnings of the names of properties, each with the chart that measures what they bound.
-const MEASURES: [(&str, &str); 16] = [
+const MEASURES: [(&str, &str); 18] = [
+    ("no_deadlock", "locks"),
+    ("heuristics.", "in_doubt"),
     ("no_blocking", "in_doubt"),
     ("atomic_commit.termination", "in_doubt"),
     ("staleness.", "staleness"),

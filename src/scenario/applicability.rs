@@ -40,7 +40,7 @@ const REGISTERS: Protocols = &[
 /// check that is not listed.
 const EXERCISED_BY: &[(&[&str], &[Protocols])] = &[
     (&["Durability", "Conservation", "Isolation"], &[&["TwoPhaseCommit", "Locking"]]),
-    (&["AtomicCommit", "NoBlocking"], &[&["TwoPhaseCommit"]]),
+    (&["AtomicCommit", "NoBlocking", "NoDeadlock", "Heuristics"], &[&["TwoPhaseCommit"]]),
     (&["Forgetting"], &[&["TwoPhaseCommit", "Outbox", "Cdc"]]),
     (&["Saga", "SagaIsolation", "Unattended"], &[SAGAS]),
     (&["Delivery"], &[&["Relay", "Outbox", "IdempotencyKey", "EventSourcing", "Cqrs"]]),

@@ -394,6 +394,7 @@ impl Loader<'_> {
         }
         let calls = &workload.as_ref().map_or_else(Vec::new, |workload| workload.calls());
         let requests = &workload.as_ref().map_or_else(Vec::new, |workload| workload.asks());
+        let accounts = &workload.as_ref().map_or_else(Vec::new, |workload| workload.accounts());
         let text = self.text;
         let node = self.root.field(self.text, "protocol")?;
         let mut context = LoadContext {
@@ -402,6 +403,7 @@ impl Loader<'_> {
             version: self.version(),
             calls,
             requests,
+            accounts,
             workload: self.root.field(text, "workload"),
             launcher: self.registry.launcher.as_ref(),
             missing_program: None,

@@ -52,6 +52,7 @@ pub(crate) fn bind(
         version: super::version::ModelVersion::parse(text, &root).unwrap_or_default(),
         calls: &calls.unwrap_or_default(),
         requests: &[],
+        accounts: &[],
         workload: None,
         launcher: None,
         missing_program: None,

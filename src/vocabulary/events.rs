@@ -11,8 +11,9 @@
 //! Facts that repeat another event or carry only a checker's bookkeeping have no event.
 
 use super::patterns::{
-    AddsUp, Arrived, Composed, Credited, Dated, Debited, Happened, Lags, Leads, LostDisk, Moves,
-    Ordered, RestoreBegins, RestoreEnds, Resumes, RollsBack, Saw, Shows, StoodAt, Took, Updated,
+    AddsUp, Arrived, Composed, Credited, Damaged, Dated, Debited, Guessed, Happened, Lags, Leads,
+    LostDisk, Moves, Ordered, RestoreBegins, RestoreEnds, Resumes, RollsBack, Saw, Shows, StoodAt,
+    Took, UndoRefused, Updated,
 };
 use crate::engine::events::{
     custom::CustomType as _,
@@ -83,6 +84,12 @@ const ARRIVED: DerivedEvent = event(
     "A request, or a retry of it, reached the server that executes it.",
     &[("op", 0, Signed)],
 );
+const READ: DerivedEvent = event(
+    "txn.read",
+    Custom(Saw::INFO.kind),
+    "A committing transaction read the version of a key that `writer` wrote, if any.",
+    &[("txn", 1, Signed), ("op", 1, Signed), ("key", 0, Signed), ("writer", 3, Signed)],
+);
 
 pub(crate) const TWO_PHASE_COMMIT: &[DerivedEvent] = &[
     event(
@@ -140,15 +147,23 @@ pub(crate) const TWO_PHASE_COMMIT: &[DerivedEvent] = &[
         "The coordinator discarded the state of a transaction.",
         &[("txn", 0, Signed), ("op", 0, Signed)],
     ),
+    READ,
+    event(
+        "txn.guessed",
+        Custom(Guessed::INFO.kind),
+        "A participant in doubt made a heuristic decision.",
+        &[("txn", 0, Signed), ("op", 0, Signed)],
+    ),
+    event(
+        "txn.damage_reported",
+        Custom(Damaged::INFO.kind),
+        "The coordinator reported that a participant may have ended a transaction differently.",
+        &[("txn", 0, Signed), ("op", 0, Signed), ("participant", 1, NodeName)],
+    ),
 ];
 
 pub(crate) const LOCKING: &[DerivedEvent] = &[
-    event(
-        "txn.read",
-        Custom(Saw::INFO.kind),
-        "A committing transaction read the version of a key that `writer` wrote, if any.",
-        &[("txn", 1, Signed), ("op", 1, Signed), ("key", 0, Signed), ("writer", 3, Signed)],
-    ),
+    READ,
     event(
         "txn.wrote",
         Fact(FactKind::Stages),
@@ -208,6 +223,12 @@ pub(crate) const SAGAS: &[DerivedEvent] = &[
         "step.blocked",
         Fact(FactKind::Tombstoned),
         "A compensation arrived before its step, which will be rejected.",
+        &[("order", 0, Signed), ("op", 0, Signed), ("step", 1, StepName)],
+    ),
+    event(
+        "step.undo_refused",
+        Custom(UndoRefused::INFO.kind),
+        "A service refused the compensation of a step.",
         &[("order", 0, Signed), ("op", 0, Signed), ("step", 1, StepName)],
     ),
     event(

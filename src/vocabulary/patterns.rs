@@ -44,6 +44,32 @@ crate::words! {
     /// initial version if there is none.
     pub struct Saw { key: u32, txn: TxnId, by: Option<TxnId> }
 
+    /// A transaction waits at this node for the lock of `key`, behind `blockers`. It replaces the
+    /// transaction's previous wait there. Without blockers, the wait has ended.
+    pub struct WaitsFor { txn: TxnId, key: Option<u32>, blockers: List<TxnId> }
+
+    /// A participant in doubt is about to decide without knowing the outcome.
+    pub struct Guessed { txn: TxnId }
+
+    /// A participant has received the decision on a transaction that it has no record of.
+    pub struct UnknownBranch { txn: TxnId }
+
+    /// A coordinator reports to its operator that a participant may have ended a transaction
+    /// differently.
+    pub struct Damaged { txn: TxnId, participant: NodeId }
+
+    /// A service refused to compensate a step, which stays in effect.
+    pub struct UndoRefused { saga: u64, step: u16 }
+
+    /// A saga's plan has this step as the alternative to the previous one.
+    pub struct PlannedAlternative { saga: u64, step: u16 }
+
+    /// An orchestrator discarded a step's reply, for which it found no saga.
+    pub struct MessageDropped { saga: u64, step: u16 }
+
+    /// An orchestrator left a step's reply to an operator, after it had found no saga for it.
+    pub struct MessageParked { saga: u64, step: u16 }
+
     /// A client opens an account.
     pub struct Open { account: u32 }
 

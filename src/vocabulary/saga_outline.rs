@@ -1,4 +1,4 @@
-//! The properties of sagas that a plan cannot reach, for both orchestration and choreography.
+//! The shape of a saga's plan, and the properties that it cannot reach.
 //!
 //! ```text
 //!   order ──▶ shipping (pivot)      no step that can be undone precedes another: no reverse order
@@ -6,6 +6,7 @@
 //! ```
 
 use crate::engine::{api::guarantees::UnreachableProperty, events::facts::StepKind};
+use std::ops::RangeInclusive;
 
 const REVERSE_ORDER: &str = "saga.reverse_order";
 
@@ -17,6 +18,43 @@ const OF_COMPENSATIONS: [&str; 5] = [
     "saga.forward_after_pivot",
     "saga.lost_update",
 ];
+
+/// A bitset of the steps of a plan that are the alternative to their previous step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Alternatives(u32);
+
+impl Alternatives {
+    pub(crate) fn insert(&mut self, step: u16) {
+        self.0 |= 1_u32.checked_shl(step.into()).unwrap_or(0) & !1;
+    }
+
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0 == 0
+    }
+
+    pub(crate) const fn bits(self) -> u32 {
+        self.0
+    }
+
+    #[inline]
+    pub(crate) fn contains(self, step: u16) -> bool {
+        self.0.checked_shr(step.into()).is_some_and(|bits| bits & 1 == 1)
+    }
+
+    /// Returns whether another step can take this one's place.
+    #[inline]
+    pub(crate) fn replaces(self, step: u16) -> bool {
+        self.contains(step.saturating_add(1))
+    }
+
+    /// Returns a step together with those that it replaces and that replace it.
+    pub(crate) fn group(self, step: u16) -> RangeInclusive<u16> {
+        let first = (0..=step).rfind(|other| !self.contains(*other)).unwrap_or(0);
+        let last = (step..=u16::MAX).find(|other| !self.replaces(*other)).unwrap_or(step);
+        first..=last
+    }
+}
 
 /// What a scenario lets its sagas do.
 pub(crate) struct SagaOutline {

@@ -166,7 +166,9 @@ impl SignalSink for SignalLog {
 /// Returns a two-phase commit protocol with three participants, and the scenario that injects
 /// random faults into it.
 fn swarm() -> (TypedProtocol<TwoPhaseCommit>, Plan) {
-    let plan = Shipped::named("two_phase_commit/swarm").plan();
+    // Only the loader tells the protocol which accounts an audit reads.
+    let no_audits = [("workload.audits".to_owned(), "0%".to_owned())];
+    let plan = Shipped::named("two_phase_commit/swarm").plan_with(&no_audits);
     let config: Config = ron::from_str(
         r#"(participants: 3, presume: Mixed, refuse: Chance("5%"), vote_deadline: "40ms",
             resend_interval: "30ms", inquiry_interval: "25ms")"#,

@@ -127,8 +127,10 @@ fn read_only_participants_skip_phase_two() {
             );
         }
         let audit = run_transaction(&protocol_settings(n, "Abort", ""), "Audit");
+        // The paper does not count the work round, in which the audit reads.
+        let work_round = 2 * n;
         assert_eq!(
-            messages_sent(&audit),
+            messages_sent(&audit) - work_round,
             2 * n,
             "a read-only transaction must send two messages for each of {n} participants"
         );

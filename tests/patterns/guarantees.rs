@@ -48,6 +48,9 @@ fn check_guarantees(stage: &Stage) {
         let outcome = trial.run(amount(2, 10));
         reruns += outcome.reruns;
         for property in &outcome.in_force {
+            if trial.plan.rules_out(property) {
+                continue;
+            }
             let (in_force, tested) = exercised.entry(property).or_default();
             *in_force += 1;
             *tested += usize::from(outcome.exercised.contains(property));
@@ -148,7 +151,11 @@ fn swarm_scenarios_check_every_guaranteed_property() {
         let results = plan.runner().judge(Seed(1)).1;
         for property in plan.configured.promised(&|fault| has_fault(&swarm.text, fault)) {
             let is_judged = results.iter().any(|result| result.property == property);
-            assert!(is_judged, "{} does not check {property}", swarm.name);
+            assert!(
+                is_judged || plan.rules_out(property),
+                "{} does not check {property}",
+                swarm.name
+            );
         }
     }
 }

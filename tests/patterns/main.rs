@@ -23,6 +23,7 @@ mod explorer_counts;
 mod ground_truth;
 mod guarantees;
 mod idempotency_key;
+mod lock_waits;
 mod locking;
 mod locking_ground_truth;
 mod migration;

@@ -74,7 +74,7 @@ fn every_guarantee_of_two_phase_commit_holds_and_is_exercised() {
     let Tally { exercised, effective, cut_handlers, during_force } = tally;
     println!("{seed_count} seeds hold; exercised {exercised:?}; effective {effective:?}");
     println!("{cut_handlers} crashes between two effects, {during_force} during a force");
-    assert_eq!(exercised.len(), 9);
+    assert_eq!(exercised.len(), 10);
     assert_reach(
         exercised.values().all(|seeds| *seeds > seed_count / 20),
         format_args!("{exercised:?}"),

@@ -7,6 +7,7 @@
 pub(crate) mod commands;
 mod exceptions;
 mod false_fixes;
+mod public_bugs;
 pub(crate) mod repairs;
 mod spellings;
 pub(crate) mod standards;

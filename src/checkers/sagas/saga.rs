@@ -22,6 +22,10 @@
 //! legal: its own compensation must have come first and left a tombstone. A saga that rolls back to
 //! a savepoint and then continues must therefore be reported as two sagas.
 //!
+//! A step whose compensation was refused may stay in effect while earlier steps are compensated. Of a
+//! step and its alternatives, a completed saga has exactly one in effect. The compensation of a step
+//! that has an alternative does not turn the saga back.
+//!
 //! An effect counts only while its resource retains it. If a crash loses it, repeating it is not a
 //! duplicate and compensating it is an orphan compensation. This deliberately differs from
 //! `Delivery`, which models a receiver rather than a database. Ordering is checked when an effect
@@ -58,6 +62,7 @@ use crate::{
         },
     },
     engine::events::facts::SagaOutcome,
+    vocabulary::patterns::{PlannedAlternative, UndoRefused},
 };
 use safety::SafetyViolation;
 use state::SagaState;
@@ -83,8 +88,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
         PropertyInfo {
             name: TERMINATION,
             demands: "every saga ends, at most `within` after it began and after the end of \
-                      faults; its outcome matches the steps that remain in effect (all, none, or \
-                      those that its plan keeps), and no compensated saga is reported to its \
+                      faults; its outcome matches the steps that remain in effect (all, with \
+                      exactly one of any alternatives; none; or those that its plan keeps), and no compensated saga is reported to its \
                       client as successful",
             exercised_by: "sagas that began, in a run whose faults ended",
             source: SOURCE,
@@ -92,7 +97,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
         PropertyInfo {
             name: REVERSE_ORDER,
             demands: "no step is compensated while a later step that depends on it is still in \
-                      effect",
+                      effect, unless the compensation of that one was refused",
             exercised_by: "compensations of steps on which an executed step depends",
             source: SOURCE,
         },
@@ -156,6 +161,7 @@ struct Saga {
     /// The grace period within which a saga must end.
     grace: GracePeriod,
     faults: FaultStatus,
+    decoder: FactDecoder,
     /// The crash of each node that is currently down.
     down: ByNode<Option<Signal>>,
     sagas: Table<u64, SagaState>,
@@ -171,10 +177,21 @@ impl Saga {
             catalog: Arc::clone(catalog),
             grace,
             faults: FaultStatus::default(),
+            decoder: FactDecoder::default(),
             down: ByNode::default(),
             sagas: Table::new(),
             violations: [None; SAFETY.len()],
             exercised: [0; SAFETY.len()],
+        }
+    }
+
+    #[cold]
+    fn on_custom_fact(&mut self, signal: &Signal) {
+        let Some(value) = self.decoder.feed(signal) else { return };
+        if let Some(UndoRefused { saga, step }) = value.said.decode() {
+            self.sagas.entry_or_default(saga).record_refusal(step);
+        } else if let Some(PlannedAlternative { saga, step }) = value.said.decode() {
+            self.sagas.entry_or_default(saga).alternatives.insert(step);
         }
     }
 }
@@ -206,6 +223,7 @@ impl Checker for Saga {
     fn reset(&mut self) {
         self.faults = FaultStatus::default();
         self.down.iter_mut().for_each(|down| *down = None);
+        self.decoder = FactDecoder::default();
         self.sagas.clear();
         self.violations = [None; SAFETY.len()];
         self.exercised = [0; SAFETY.len()];
@@ -214,6 +232,9 @@ impl Checker for Saga {
     fn on_signal(&mut self, signal: &Signal) {
         self.faults.on_signal(signal);
         match signal.what {
+            SignalKind::Stated(_, Fact::Own { .. }) | SignalKind::Replayed(_, Fact::Own { .. }) => {
+                self.on_custom_fact(signal);
+            }
             SignalKind::Stated(node, fact) => {
                 let Some(saga) = saga_of(fact) else { return };
                 let state = self.sagas.entry_or_default(saga);

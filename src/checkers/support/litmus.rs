@@ -19,7 +19,7 @@ use crate::{
     checkers::{support::evidence, *},
     engine::{
         events::{
-            custom::{CustomType as _, ValueRole},
+            custom::{CustomType, ValueRole},
             facts::{Decision, Fact, SagaOutcome, Vote},
             operations::{OpOutcome, Operation},
             signal::SignalKind,
@@ -96,6 +96,9 @@ pub(crate) fn leads(node: u16, term: u32) -> SignalKind {
     let encoded = Leads { term }.say();
     let mut facts = encoded.facts(ValueRole::States);
     fact(node, facts.next().expect("a single-field value encodes to one fact"))
+}
+pub(crate) fn custom(node: u16, value: &impl CustomType) -> Vec<SignalKind> {
+    value.say().facts(ValueRole::States).map(|part| fact(node, part)).collect()
 }
 pub(crate) fn ack(txn: u32) -> SignalKind {
     SignalKind::Ended(OpId(txn), OpOutcome::Ok(None))

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //!   signals ──▶ prepared   in-doubt periods, held locks   ┐
+//!           ──▶ lock_waits waits and deadlocks            │
 //!           ──▶ copy_lags  changes not yet visible        ├──▶ checks · metrics · charts · page
 //!           ──▶ queues     items awaiting their effect    │
 //!           ──▶ logs       unsynced entries, replica lag  │
@@ -24,6 +25,7 @@
 
 mod prelude;
 
+pub(crate) mod lock_waits;
 pub mod prepared;
 
 // Delays between an action and its effect.

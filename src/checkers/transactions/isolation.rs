@@ -31,7 +31,7 @@ use crate::{
         prelude::*,
         support::{
             evidence::{self, ensure, resolve_citations},
-            verdicts::{check_result, classified, pluralize},
+            verdicts::{and_count, check_result, classified, pluralize},
             wording::witness,
         },
     },
@@ -51,7 +51,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     properties: &[PropertyInfo {
         name: ISOLATION,
         demands: "committed transactions change values only as their isolation level allows",
-        exercised_by: "committed writes to a key that another transaction wrote before",
+        exercised_by: "committed writes to a key that another transaction wrote before, and committed \
+                       reads of a key that another transaction changed",
         source: "Adya 1999, Weak Consistency: A Generalized Theory and Optimistic Implementations",
     }],
     build: |text, named, _| {
@@ -157,7 +158,9 @@ impl Checker for Isolation {
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         let level = self.settings.level;
         let keys = self.txn_log.key_histories();
-        let exercised = keys.iter().map(KeyHistory::exercised).sum();
+        let overwrites: u64 = keys.iter().map(KeyHistory::exercised).sum();
+        let reads = self.txn_log.contended_reads(&keys, level);
+        let exercised = overwrites + reads;
         let log = self.txn_log.to_history(&keys);
         let violation = match isolation::check_isolation(&log, level).ruling {
             IsolationVerdict::Violated(anomaly) => {
@@ -171,9 +174,12 @@ impl Checker for Isolation {
             }
         };
         let violation = violation.or_else(|| self.txn_log.read_cycle(&keys, level));
-        let changes = pluralize(exercised, "write", "writes");
-        let note =
-            changes + " that overwrote another transaction's write (level " + level.name() + ")";
+        let mut note = pluralize(overwrites, "write", "writes")
+            + " that overwrote another transaction's write";
+        if reads > 0 {
+            note = and_count(note, ", ", reads, ["read of a changed key", "reads of changed keys"]);
+        }
+        let note = note + " (level " + level.name() + ")";
         vec![classified(violation, |witness| check_result(ISOLATION, witness, exercised, note))]
     }
 
@@ -361,6 +367,27 @@ mod tests {
                 assert!(message.starts_with(name), "{message}");
             }
         }
+    }
+
+    fn saw(txn: u32, key: u32, writer: Option<u32>) -> Vec<SignalKind> {
+        custom(C, &Saw { key, txn: TxnId(txn), by: writer.map(TxnId) })
+    }
+
+    #[test]
+    fn a_reader_that_logs_nothing_must_not_see_half_of_a_transaction() {
+        let transfer = [stages(P1, 1, 0, 100, 95), stages(P2, 1, 1, 100, 105), commit(C, 1)];
+        let trace =
+            |writer| [&transfer[..], &saw(2, 0, Some(1)), &saw(2, 1, writer), &[ack(2)]].concat();
+        assert_violates_from("SnapshotIsolation", &trace(None), "G-single");
+        legal(ISOLATION, &trace(Some(1)));
+    }
+
+    #[test]
+    fn snapshot_isolation_allows_write_skew() {
+        let writes =
+            [stages(P1, 1, 0, 100, 0), stages(P1, 2, 1, 100, 0), commit(P1, 1), commit(P1, 2)];
+        let trace = [&saw(1, 1, None)[..], &saw(2, 0, None), &writes].concat();
+        assert_violates_from("RepeatableRead", &trace, "G2-item");
     }
 
     #[test]

@@ -178,6 +178,8 @@ pub struct LoadContext<'a> {
     pub(crate) calls: &'a [CallSignature],
     /// The kinds of request that the workload may send.
     pub(crate) requests: &'a [RequestKind],
+    /// The accounts that the workload's transfers may name, if it knows them.
+    pub(crate) accounts: &'a [std::ops::RangeInclusive<u32>],
     /// The scenario's `workload` value, if it has one.
     pub(crate) workload: Option<&'a SyntaxNode>,
     /// The launcher of the program on the command line, if there is one.

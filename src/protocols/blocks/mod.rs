@@ -40,6 +40,8 @@ pub mod version_vector;
 
 pub mod rpc;
 
+pub mod saga_policies;
+
 pub mod journal;
 
 pub mod database;

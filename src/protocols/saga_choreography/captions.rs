@@ -55,6 +55,7 @@ fn event_name(event: StepEvent, steps: &[String]) -> String {
         StepEvent::Did(step) => format!("\"{} done\"", name(step)),
         StepEvent::Failed(step) => format!("\"{} failed\"", name(step)),
         StepEvent::Undid(step) => format!("\"{} undone\"", name(step)),
+        StepEvent::UndoFailed(step) => format!("\"undo failed at or after {}\"", name(step)),
         StepEvent::Cancel(step) => format!("\"cancel {}\"", name(step)),
     }
 }
@@ -67,6 +68,7 @@ fn txn_caption(txn: &LocalTxn, steps: &[String]) -> Option<String> {
         StepOutcome::Done => "did",
         StepOutcome::Refused => "refused",
         StepOutcome::Undone => "undid",
+        StepOutcome::LeftInEffect => "did not undo",
         StepOutcome::Tombstone => "barred",
     };
     Some(format!("{verb} {} (saga {})", steps[usize::from(txn.step)], txn.saga))

@@ -32,6 +32,7 @@ fn service_card(service: &Service) -> Card {
             Some(StepOutcome::Done) => ("done", Tone::Good),
             Some(StepOutcome::Refused) => ("failed", Tone::Bad),
             Some(StepOutcome::Undone) => ("undone", Tone::Warning),
+            Some(StepOutcome::LeftInEffect) => ("not undone", Tone::Bad),
             Some(StepOutcome::Tombstone) => ("skipped", Tone::Muted),
         }));
         outcomes.push(cell(saga.end.map_or(("running", Tone::Active), saga_outcome_label)));
@@ -49,6 +50,7 @@ fn broker_card(broker: &Broker<Event>, config: &Config) -> Card {
             StepEvent::Did(step) => (step, "done", Tone::Good),
             StepEvent::Failed(step) => (step, "failed", Tone::Bad),
             StepEvent::Undid(step) => (step, "aborted", Tone::Warning),
+            StepEvent::UndoFailed(step) => (step, "undo failed", Tone::Bad),
             StepEvent::Cancel(step) => (step, "cancel", Tone::Warning),
         };
         cells.push(CardCell::new(text).caption(config.step_name(step)).tone(tone));

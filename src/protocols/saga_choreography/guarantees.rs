@@ -10,7 +10,10 @@ use super::settings::Config;
 use crate::{
     engine::api::guarantees::{DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
     protocols::{
-        blocks::broker::{Retention, UnreadPolicy},
+        blocks::{
+            broker::{Retention, UnreadPolicy},
+            saga_policies::{FailedUndo, RefusalRule},
+        },
         prelude::*,
     },
 };
@@ -90,6 +93,22 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 why: "The retry interval must be above the round trip to the broker, or repeated events \
                       form a backlog that can outlast the run.",
                 shown: ViolationEvidence::By(&["saga_choreography/retries_outlast_the_run@1"]),
+            },
+        ),
+        (
+            |config| {
+                matches!(config.refuse_undo, RefusalRule::Always(_))
+                    && config.failed_undo == FailedUndo::Retry
+            },
+            Exception {
+                breaks: &["saga.termination", "progress"],
+                settings: "refuse_undo: Always(…), failed_undo: Retry",
+                faults: &[],
+                why: "Each refused compensation holds up its partition until its event is \
+                      dead-lettered, and forever without dead letters.",
+                shown: ViolationEvidence::By(&[
+                    "saga_choreography/a_refused_compensation_is_redelivered@1",
+                ]),
             },
         ),
     ],

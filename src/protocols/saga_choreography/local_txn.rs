@@ -78,6 +78,8 @@ pub(super) enum StepOutcome {
     Undone,
     /// The step was aborted before it ran.
     Tombstone,
+    /// Done, and left to an operator because a compensation has failed.
+    LeftInEffect,
 }
 
 /// A transfer between two accounts.
@@ -104,6 +106,14 @@ pub(super) struct ReceivedEvents {
     pub(super) completed: u32,
     pub(super) aborted: u32,
     pub(super) cancel_requested: u32,
+    /// The aborted steps that have reported a failed compensation.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(super) escalated: u32,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(bits: &u32) -> bool {
+    *bits == 0
 }
 
 impl LocalTxn {
@@ -117,7 +127,7 @@ impl LocalTxn {
                 StepOutcome::Done => facts.emit(Fact::DidStep(saga, self.step)),
                 StepOutcome::Undone => facts.emit(Fact::UndidStep(saga, self.step)),
                 StepOutcome::Tombstone => facts.emit(Fact::Tombstoned(saga, self.step)),
-                StepOutcome::Refused => {}
+                StepOutcome::Refused | StepOutcome::LeftInEffect => {}
             }
             for (account, delta) in effect.balance_changes().filter(|(_, delta)| *delta != 0) {
                 facts.emit(Fact::Moves { saga, account, by: delta });
@@ -140,6 +150,10 @@ impl ReceivedEvents {
         match step_event {
             StepEvent::Did(step) => self.completed |= bit(step),
             StepEvent::Failed(step) | StepEvent::Undid(step) => self.aborted |= bit(step),
+            StepEvent::UndoFailed(step) => {
+                self.aborted |= bit(step);
+                self.escalated |= bit(step);
+            }
             StepEvent::Cancel(step) => self.cancel_requested |= bit(step),
         }
         self

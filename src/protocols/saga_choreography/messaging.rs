@@ -12,16 +12,11 @@ impl Service {
         let partition = batch.asked.partition;
         let mut has_progressed = false;
         for Delivery { at, attempt, event } in self.consumer.fresh(batch, None, ctx) {
-            if self.is_poison(event, at, ctx) {
+            if !self.consume(at, event, ctx) {
                 self.consumer.fail(at, attempt, ctx);
                 return self.flush(ctx); // The rest of the batch will be redelivered.
             }
             has_progressed = true;
-            if at.partition.topic == TopicId::DEAD_LETTERS {
-                self.on_dead_letter(at, event, ctx);
-            } else {
-                self.on_event(at, event, ctx);
-            }
         }
         if has_progressed {
             self.flush(ctx);
@@ -29,12 +24,20 @@ impl Service {
         }
     }
 
-    fn is_poison(&self, event: Event, at: Position, ctx: &Ctx<'_>) -> bool {
+    /// Handles an event. Returns `false` if that fails.
+    fn consume(&mut self, at: Position, event: Event, ctx: &mut Ctx<'_>) -> bool {
+        if at.partition.topic == TopicId::DEAD_LETTERS {
+            self.on_dead_letter(at, event, ctx);
+            return true;
+        }
+        !self.is_poison(event, ctx) && self.on_event(at, event, ctx)
+    }
+
+    fn is_poison(&self, event: Event, ctx: &Ctx<'_>) -> bool {
         ctx.config().poison.as_ref().is_some_and(|poison| {
             poison.event == event.what.kind()
                 && poison.customer == event.order.customer
                 && poison.at == ctx.config().step_name(self.step_config.step)
-                && at.partition.topic != TopicId::DEAD_LETTERS // Dead letters never fail.
         })
     }
 

@@ -20,10 +20,13 @@
 
 use super::{EventKind, StepEvent};
 use crate::{
-    base::{quantity::Probability, settings::Described as _},
+    base::settings::Described as _,
     engine::events::facts::StepKind,
     protocols::{
-        blocks::broker::{self, GroupId, ProducerConfig, ProducerId, TopicId},
+        blocks::{
+            broker::{self, GroupId, ProducerConfig, ProducerId, TopicId},
+            saga_policies::{FailedUndo, RefusalRule},
+        },
         prelude::*,
     },
     vocabulary::{
@@ -48,8 +51,14 @@ crate::settings! {
         pub saga_timeout: Option<Duration> = None,
         /// The broker between the services.
         pub broker: broker::Settings = broker::Settings::default(),
-        /// Injected step failures: random, or always for named steps.
+        /// Injected step failures: random, or always for named steps. The first step and retriable
+        /// steps never fail.
         pub refuse: RefusalRule = RefusalRule::Never,
+        /// Injected refusals of compensations: random, or always for named steps.
+        pub refuse_undo: RefusalRule = RefusalRule::Never,
+        /// What a service does when its compensation is refused. A retry is a redelivery, so it
+        /// ends when the broker dead-letters the event.
+        pub failed_undo: FailedUndo = FailedUndo::Retry,
         /// An event that its consumer cannot process.
         pub poison: Option<PoisonMessage> = None,
         /// The initial stock of each item.
@@ -106,19 +115,6 @@ crate::settings! {
         pub of: String,
         /// The names of the subscribing services.
         pub by: Vec<String>,
-    }
-
-    /// Injected step failures. The first step and retriable steps never fail.
-    #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-    #[serde(deny_unknown_fields)]
-    #[serde(rename = "Refuse")]
-    pub enum RefusalRule {
-        /// Injects no failures.
-        Never,
-        /// Rejects each step with this probability.
-        Chance(Probability),
-        /// Always rejects the named steps.
-        Always(Vec<String>),
     }
 
     /// Selects the poison events that a service fails to process.
@@ -225,12 +221,15 @@ impl Plan {
         let (StepEvent::Did(step)
         | StepEvent::Failed(step)
         | StepEvent::Undid(step)
+        | StepEvent::UndoFailed(step)
         | StepEvent::Cancel(step)) = step_event;
         let PlannedStep { predecessors, successors, fallible_successors, .. } = *self.step(step);
         match step_event {
             StepEvent::Did(_) if successors == 0 => bit(ROOT),
             StepEvent::Did(_) => successors,
-            StepEvent::Failed(_) | StepEvent::Undid(_) => predecessors | fallible_successors,
+            StepEvent::Failed(_) | StepEvent::Undid(_) | StepEvent::UndoFailed(_) => {
+                predecessors | fallible_successors
+            }
             StepEvent::Cancel(_) if step == self.pivot => bit(step),
             StepEvent::Cancel(_) => 0,
         }
@@ -369,6 +368,7 @@ impl Subscription {
         let (StepEvent::Did(step)
         | StepEvent::Failed(step)
         | StepEvent::Undid(step)
+        | StepEvent::UndoFailed(step)
         | StepEvent::Cancel(step)) = step_event;
         self.event == step_event.kind() && self.of == config.step_name(step)
     }
@@ -378,12 +378,16 @@ impl Subscription {
 impl Config {
     /// Returns the settings that have no effect given the other values.
     pub(super) fn ineffective_settings(&self) -> Vec<UnusedSetting> {
-        self.broker.idle().into_iter().map(|idle| idle.inside("broker")).collect()
+        let broker = self.broker.idle().into_iter().map(|idle| idle.inside("broker"));
+        broker.chain(self.refuse_undo.idle_policy()).collect()
     }
 
     pub(super) fn validate(&self) -> Vec<BadSetting> {
         let mut errors = self.refused();
         errors.extend(self.broker.validate("broker"));
+        errors.extend(self.refuse_undo.validate_undo(|name| {
+            self.steps.iter().any(|step| step.name == name && step.kind == StepKind::Compensable)
+        }));
         let mut report = |field, reason: String| errors.push(BadSetting { field, reason });
         self.validate_names(&mut report);
         if !self.steps.is_empty() && self.steps.len() <= STEPS_MAX {

@@ -12,7 +12,9 @@
 use super::{
     Ctx, Message, Orchestrator, Step, StepId, StepRequest, Timer,
     journal::{Direction, StepState},
-    settings::{Config, Plan, Recovery},
+    plan::Plan,
+    settings::{Config, Recovery},
+    store::{Effect, Input, Reply},
 };
 use crate::protocols::blocks::rpc::{self, CallId, CallOutcome, CompletedCall};
 use serde::{Deserialize, Serialize};
@@ -27,7 +29,7 @@ pub(super) enum CallKind {
 }
 
 /// Whether a request may already have been sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) enum SendStatus {
     NeverSent,
     MaybeSent,
@@ -42,7 +44,18 @@ pub struct Call {
 
 /// Calls to services. The RPC block handles timeouts, retries and circuit breaking.
 impl Orchestrator {
+    #[inline]
     pub(super) fn call(
+        &mut self,
+        kind: CallKind,
+        step_id: StepId,
+        sent: SendStatus,
+        ctx: &mut Ctx<'_>,
+    ) {
+        self.perform(Effect::Call(kind, step_id, sent), ctx);
+    }
+
+    pub(super) fn send_call(
         &mut self,
         kind: CallKind,
         step_id: StepId,
@@ -69,7 +82,7 @@ impl Orchestrator {
             SendStatus::NeverSent => self.caller.call::<(), _>(id, request, settings, ctx),
             SendStatus::MaybeSent => self.caller.resume::<(), _>(id, request, settings, ctx),
         };
-        self.on_call_abandoned(completed, ctx);
+        self.on_call_completed(completed, ctx);
     }
 
     pub(super) fn retry_call(&mut self, id: CallId, ctx: &mut Ctx<'_>) {
@@ -80,7 +93,7 @@ impl Orchestrator {
                 saga.step_state(step_id.step) == StepState::Called
                     && !self.is_finished(step_id.saga)
             }
-            CallKind::Undo => saga.course == Direction::Backward && !self.is_finished(step_id.saga),
+            CallKind::Undo => saga.is_undoing(step_id.step) && !self.is_finished(step_id.saga),
             CallKind::Release => saga.held >> step_id.step & 1 == 1,
         };
         if is_needed {
@@ -88,11 +101,17 @@ impl Orchestrator {
         }
     }
 
-    pub(super) fn complete_call(&mut self, kind: CallKind, step_id: StepId, ctx: &mut Ctx<'_>) {
+    pub(super) fn on_reply(&mut self, reply: Reply, step_id: StepId, ctx: &mut Ctx<'_>) {
+        let kind = match reply {
+            Reply::Did | Reply::Refused => CallKind::Do,
+            Reply::Undid | Reply::UndoRefused => CallKind::Undo,
+            Reply::Released => CallKind::Release,
+        };
         let plan = self.plan.clone();
         let settings = call_settings(&plan, kind, step_id, ctx.config());
         let service = plan.step(step_id.step).service.node();
         _ = self.caller.on_response(service, (call_id(kind, step_id), ()), settings, ctx);
+        self.submit(Input::Reply(reply, step_id), ctx);
     }
 
     pub(super) fn on_call_timer(&mut self, timer: rpc::Timer, ctx: &mut Ctx<'_>) {
@@ -108,40 +127,36 @@ impl Orchestrator {
         let settings = call_settings(&plan, kind, step_id, ctx.config());
         let steps = rpc::Steps { retry: Some(Step::Retry) };
         let completed = self.caller.on_timer::<(), _>(timer, (settings, steps), ctx);
-        self.on_call_abandoned(completed, ctx);
+        self.on_call_completed(completed, ctx);
     }
 
-    /// Handles an abandoned call.
-    pub(super) fn on_call_abandoned(
-        &mut self,
-        completed: Option<CompletedCall<Call, ()>>,
-        ctx: &mut Ctx<'_>,
-    ) {
+    fn on_call_completed(&mut self, completed: Option<CompletedCall<Call, ()>>, ctx: &mut Ctx<'_>) {
         let Some(CompletedCall { id, outcome }) = completed else { return };
-        let (kind, step_id) = decode_call_id(id);
+        let sent = match outcome {
+            CallOutcome::NeverSent(_) => SendStatus::NeverSent,
+            CallOutcome::Unknown(_) => SendStatus::MaybeSent,
+            CallOutcome::Answered(()) => return,
+        };
+        self.submit(Input::Abandoned(id, sent), ctx);
+    }
+
+    pub(super) fn on_call_abandoned(&mut self, id: CallId, sent: SendStatus, ctx: &mut Ctx<'_>) {
+        let (kind, step_id @ StepId { step, .. }) = decode_call_id(id);
         let Some(mut saga) = self.saga(step_id.saga) else { return };
-        if kind != CallKind::Release && self.is_finished(step_id.saga) {
-            return; // Late responses have already ended the saga.
-        }
-        match (kind, outcome) {
-            (CallKind::Do, CallOutcome::NeverSent(_))
-                if ctx.config().recovery == Recovery::Backward =>
-            {
-                saga.set_step_state(step_id.step, StepState::Refused); // The breaker blocked the request.
-                self.recover_from_failure(saga, step_id.step, ctx);
+        // Late responses may have ended the saga, and another worker may have handled one.
+        let is_open = !self.is_finished(step_id.saga);
+        match kind {
+            CallKind::Do if is_open && saga.step_state(step) == StepState::Called => {
+                if sent == SendStatus::NeverSent && ctx.config().recovery == Recovery::Backward {
+                    saga.set_step_state(step, StepState::Refused); // The breaker blocked the request.
+                }
+                self.recover_from_failure(saga, step, ctx);
             }
-            (CallKind::Do, CallOutcome::Unknown(_) | CallOutcome::NeverSent(_)) => {
-                self.recover_from_failure(saga, step_id.step, ctx);
+            CallKind::Undo if is_open && saga.is_undoing(step) => self.park(saga, ctx),
+            CallKind::Release if ctx.step(Step::Retry) => {
+                self.perform(Effect::SetTimer(ctx.config().pause, Timer::Again(id)), ctx);
             }
-            (CallKind::Undo, CallOutcome::Unknown(_) | CallOutcome::NeverSent(_)) => {
-                self.park(saga, ctx);
-            }
-            (CallKind::Release, CallOutcome::Unknown(_) | CallOutcome::NeverSent(_))
-                if ctx.step(Step::Retry) =>
-            {
-                ctx.set_timer(ctx.config().pause, Timer::Again(id));
-            }
-            (CallKind::Release, _) | (_, CallOutcome::Answered(())) => {}
+            CallKind::Do | CallKind::Undo | CallKind::Release => {}
         }
     }
 }

@@ -53,6 +53,7 @@ const fn of_message(message: &Message) -> (&'static str, StepId) {
         Message::Refused(step) => ("Refused", step),
         Message::Undo(request) => ("Undo", request.at),
         Message::Undid(step) => ("Undid", step),
+        Message::UndoRefused(step) => ("UndoRefused", step),
         Message::Release(request) => ("Release", request.at),
         Message::Released(step) => ("Released", step),
     }
@@ -63,7 +64,12 @@ fn of_timer(timer: &Timer) -> Option<(String, StepId)> {
         Timer::Call(rpc::Timer::Timeout(call)) => ("Timeout", call),
         Timer::Call(rpc::Timer::Retry(call)) => ("Retry", call),
         Timer::Again(call) => ("Again", call),
-        Timer::Call(_) | Timer::SagaTimeout(_) => return None,
+        Timer::Redeliver { at, reply, .. } => {
+            return Some((format!("Redelivery of {reply:?}"), at));
+        }
+        Timer::Call(_) | Timer::SagaTimeout(_) | Timer::Commit { .. } | Timer::Purge(_) => {
+            return None;
+        }
     };
     let (kind, step) = decode_call_id(call);
     Some((format!("{name} of {kind:?}"), step))

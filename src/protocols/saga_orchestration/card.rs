@@ -10,6 +10,7 @@ use super::{
     Orchestrator, SagaOrchestration,
     journal::{Direction, Saga, Sagas, StepState},
     services::{ServiceState, StepOutcome},
+    store::Workers,
 };
 use crate::{
     engine::api::card::{Card, CardCell, Tone},
@@ -35,7 +36,7 @@ fn orchestrator_card(node: &Orchestrator) -> Card {
         let (text, tone) = status(saga);
         cells.push(CardCell::new(text).caption(format!("saga {}", saga.number)).tone(tone));
     }
-    let card = Card::new().strip("sagas", cells);
+    let card = add_workers(Card::new().strip("sagas", cells), &node.workers);
     let unfinished = sagas.iter().find(|saga| !node.is_finished(saga.number));
     let Some(saga) = unfinished.or(sagas.last()) else { return card };
     let mut steps = Vec::new();
@@ -46,10 +47,26 @@ fn orchestrator_card(node: &Orchestrator) -> Card {
             StepState::Done => ("done", Tone::Good),
             StepState::Refused => ("failed", Tone::Bad),
             StepState::Undone => ("undone", Tone::Warning),
+            StepState::UndoRefused => ("undo refused", Tone::Bad),
+            StepState::Replacing => ("being replaced", Tone::Warning),
         };
         steps.push(CardCell::new(text).caption(&node.plan.step(step).name).tone(tone));
     }
     card.grid(&format!("steps of saga {}", saga.number), steps)
+}
+
+fn add_workers(mut card: Card, workers: &Workers) -> Card {
+    if workers.is_idle() {
+        return card;
+    }
+    if !workers.queue.is_empty() {
+        card = card.badge(format!("{} queued", workers.queue.len()), Tone::Plain);
+    }
+    let cells = workers.committing.iter().map(|(worker, unit)| {
+        let cell = CardCell::new(format!("saga {}", unit.input.saga()));
+        cell.caption(format!("worker {worker}")).tone(Tone::Active).tentative(true)
+    });
+    card.strip("committing", cells.collect())
 }
 
 fn service_card(service: &ServiceState, name: &str) -> Card {

@@ -11,12 +11,12 @@
 use super::{
     Ctx, Orchestrator, Step, StepId, Timer,
     calls::{CallKind, SendStatus},
-    journal::{Direction, Ends, Saga, StepState},
+    journal::{Direction, Saga, StepState},
+    store::Effect,
 };
 use crate::{
     engine::events::facts::{SagaOutcome, StepKind},
     protocols::prelude::*,
-    vocabulary::orders,
 };
 
 impl Orchestrator {
@@ -26,14 +26,14 @@ impl Orchestrator {
             saga.held = self.locked_steps(&saga);
         }
         self.force_progress(Step::ForceEnd, saga.clone(), Some(end), ctx);
-        ctx.cancel_timer(Timer::SagaTimeout(saga_id));
+        self.perform(Effect::CancelTimer(Timer::SagaTimeout(saga_id)), ctx);
         let kept = saga.steps.iter().filter(|&&state| state == StepState::Done).count();
         let answer = match end {
             SagaOutcome::Done => Answer::Done,
             SagaOutcome::Partial => Answer::Value(kept as i64),
             SagaOutcome::Compensated | SagaOutcome::Parked => Answer::NotDone,
         };
-        ctx.reply(OpId(saga_id as u32), answer);
+        self.perform(Effect::Answer(OpId(saga_id as u32), answer), ctx);
         self.release_locks(&saga, ctx);
     }
 
@@ -59,7 +59,6 @@ impl Orchestrator {
     }
 
     pub(super) fn on_released(&mut self, step_id: StepId, ctx: &mut Ctx<'_>) {
-        self.complete_call(CallKind::Release, step_id, ctx);
         if let Some(mut saga) = self.saga(step_id.saga) {
             saga.held &= !(1 << step_id.step);
             self.log_progress(saga, ctx);
@@ -68,7 +67,7 @@ impl Orchestrator {
 
     /// Suspends a saga until an operator decides. The client gets no response.
     pub(super) fn park(&mut self, saga: Saga, ctx: &mut Ctx<'_>) {
-        ctx.cancel_timer(Timer::SagaTimeout(saga.number));
+        self.perform(Effect::CancelTimer(Timer::SagaTimeout(saga.number)), ctx);
         if ctx.is_noting()
             && let Some(blocked) = self.blocked_compensation(&saga)
         {
@@ -100,24 +99,22 @@ impl Orchestrator {
         &mut self,
         op: OpId,
         order: OpId,
-        decision: orders::OperatorDecision,
+        is_undo: bool,
         ctx: &mut Ctx<'_>,
     ) {
         let saga_id = u64::from(order.0);
-        let (Some(saga), Some(SagaOutcome::Parked)) =
+        let (Some(mut saga), Some(SagaOutcome::Parked)) =
             (self.saga(saga_id), self.saga_outcome(saga_id))
         else {
-            return ctx.reply(op, Answer::NotDone);
+            return self.perform(Effect::Answer(op, Answer::NotDone), ctx);
         };
-        let mut txn = self.database.begin();
-        txn.delete(Ends, saga_id).expect("a parked saga has a row");
-        let record = txn.commit();
-        self.database.apply(ctx.force(Step::ForceTurn, record));
-        ctx.reply(op, Answer::Done);
-        match (decision, saga.course) {
-            (orders::OperatorDecision::Undo, Direction::Forward)
-                if self.try_abort(saga.clone(), ctx) => {}
-            _ => self.resume(saga, ctx),
+        self.force_reopening(saga_id, ctx);
+        self.perform(Effect::Answer(op, Answer::Done), ctx);
+        saga.forget_refused_compensations();
+        self.log_progress(saga.clone(), ctx);
+        let is_turning = is_undo && saga.course == Direction::Forward;
+        if !(is_turning && self.try_abort(saga.clone(), ctx)) {
+            self.resume(saga, ctx);
         }
     }
 }

@@ -42,6 +42,9 @@ impl Debug for StepRequest {
 impl Debug for Record {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         match self {
+            Self::Saga(database::Record::Committed(commit)) if is_purge(commit) => {
+                write!(f, "saga {} is deleted", commit.changes[0].id.key.0)
+            }
             Self::Saga(database::Record::Committed(commit)) => {
                 let rows = commit.changes.iter().map(|change| &change.row);
                 write_list(f, rows.filter(|row| !matches!(row, Some(Row::Plans(_)))))
@@ -53,6 +56,11 @@ impl Debug for Record {
             Self::Service(other) => other.fmt(f),
         }
     }
+}
+
+/// Returns whether a commit deletes a saga's rows, rather than only its outcome.
+fn is_purge(commit: &database::Commit<Row>) -> bool {
+    commit.changes.len() > 1 && commit.changes.iter().all(|change| change.row.is_none())
 }
 
 fn write_list<T: FormatCompact>(f: &mut Formatter<'_>, parts: impl Iterator<Item = T>) -> Result {
@@ -111,5 +119,7 @@ pub(super) const fn state_text(state: StepState) -> &'static str {
         StepState::Done => "done",
         StepState::Refused => "refused",
         StepState::Undone => "undone",
+        StepState::UndoRefused => "not undone",
+        StepState::Replacing => "being replaced",
     }
 }

@@ -6,11 +6,16 @@
 //!
 //! `tests/patterns/guarantees.rs` checks them under random settings and faults.
 
-use super::settings::{Config, Lock, Recovery, Update};
+use super::settings::{Config, Lock, Recovery, UnmatchedPolicy, Update};
 use crate::{
-    engine::api::guarantees::{DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
+    engine::api::guarantees::{
+        CLIENT_RETRIES, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence,
+    },
     protocols::{
-        blocks::rpc::{self, Budget},
+        blocks::{
+            rpc::{self, Budget},
+            saga_policies::{FailedUndo, RefusalRule},
+        },
         prelude::*,
     },
 };
@@ -112,6 +117,68 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                  service that it calls, and a service's balances are lost with it.",
                 &["saga_orchestration/a_node_never_returns@1"],
             ),
+        ),
+        (
+            |config| {
+                matches!(config.refuse_undo, RefusalRule::Always(_))
+                    && config.failed_undo == FailedUndo::Retry
+            },
+            Exception {
+                breaks: &["saga.termination", "progress"],
+                settings: "refuse_undo: Always(…), failed_undo: Retry",
+                faults: &[],
+                why: "A compensation that is always refused is retried forever, and blocks the \
+                      earlier ones.",
+                shown: ViolationEvidence::By(&[
+                    "saga_orchestration/a_refused_compensation_blocks_the_rest@1",
+                ]),
+            },
+        ),
+        (
+            |config| {
+                config.refuse_undo != RefusalRule::Never && config.failed_undo != FailedUndo::Retry
+            },
+            Exception {
+                breaks: &["saga.unattended"],
+                settings: "refuse_undo: any but Never, failed_undo: Park or Continue",
+                faults: &[],
+                why: "A saga whose compensation is refused is suspended for an operator.",
+                shown: ViolationEvidence::By(&[
+                    "saga_orchestration/a_refused_compensation_is_parked@1",
+                ]),
+            },
+        ),
+        (
+            |config| config.deletes_sagas() && config.unmatched != UnmatchedPolicy::Drop,
+            Exception {
+                breaks: &["saga.unattended"],
+                settings: "store: (keep_finished: …), unmatched: Redeliver(…)",
+                faults: &[],
+                why: "A reply that arrives after its saga was deleted never finds it, and is \
+                      parked.",
+                shown: ViolationEvidence::By(&[
+                    "saga_orchestration/a_duplicate_outlives_its_saga@1",
+                ]),
+            },
+        ),
+        (
+            |config| config.deletes_sagas(),
+            Exception {
+                breaks: &[
+                    "saga.termination",
+                    "saga.reverse_order",
+                    "saga.no_skipped_compensation",
+                    "saga.forward_after_pivot",
+                    "saga.balance",
+                ],
+                settings: "store: (keep_finished: …)",
+                faults: &[CLIENT_RETRIES],
+                why: "A retry of an order whose saga was deleted starts that saga again, which can \
+                      end differently.",
+                shown: ViolationEvidence::By(&[
+                    "saga_orchestration/a_retry_restarts_a_deleted_saga@3",
+                ]),
+            },
         ),
     ],
 };

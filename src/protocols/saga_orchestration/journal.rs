@@ -7,14 +7,16 @@
 //! ```
 //!
 //! If a crash loses an unforced record, the orchestrator repeats the call, which is idempotent.
+//! While a worker of the saga store runs, the handlers read and write its copy of the saga instead.
 
-use super::{Ctx, Orchestrator, Order, Step, StepId, settings::Plan};
+use super::{Ctx, Orchestrator, Order, Step, StepId, plan::Plan, store::UnitOfWork};
 use crate::{
     engine::events::facts::{SagaOutcome, StepKind},
     protocols::{
         blocks::database::{self, Key},
         prelude::*,
     },
+    vocabulary::{patterns::PlannedAlternative, saga_outline::Alternatives},
 };
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +42,8 @@ pub struct Saga {
     pub(super) steps: List<StepState>,
     /// A bitset of the steps whose locks remain to be released after the saga ends.
     pub(super) held: u32,
+    #[serde(default, skip_serializing_if = "Alternatives::is_empty")]
+    pub(super) alternatives: Alternatives,
 }
 
 /// Whether a saga is executing or compensating.
@@ -60,6 +64,10 @@ pub(super) enum StepState {
     Done,
     Refused,
     Undone,
+    /// Still in effect, because the service has refused the compensation.
+    UndoRefused,
+    /// Unanswered, and being compensated so that its alternative can run.
+    Replacing,
 }
 
 /// The stored outcome of a saga.
@@ -73,7 +81,10 @@ pub struct EndState {
 /// The orchestrator's access to its saga log.
 impl Orchestrator {
     pub(super) fn saga(&self, saga_id: u64) -> Option<Saga> {
-        self.database.get(Sagas, saga_id).cloned()
+        match &self.workers.current {
+            Some(unit) => unit.saga.clone(),
+            None => self.database.get(Sagas, saga_id).cloned(),
+        }
     }
 
     /// Returns a saga unless it is finished or suspended.
@@ -82,7 +93,10 @@ impl Orchestrator {
     }
 
     pub(super) fn saga_outcome(&self, saga_id: u64) -> Option<SagaOutcome> {
-        self.database.get(Ends, saga_id).map(|end| end.end)
+        match &self.workers.current {
+            Some(unit) => unit.end,
+            None => self.database.get(Ends, saga_id).map(|end| end.end),
+        }
     }
 
     pub(super) fn is_finished(&self, saga_id: u64) -> bool {
@@ -97,13 +111,50 @@ impl Orchestrator {
         end: Option<SagaOutcome>,
         ctx: &mut Ctx<'_>,
     ) {
+        if let Some(unit) = &mut self.workers.current {
+            unit.put(saga);
+            unit.end = end.or(unit.end);
+            unit.has_changed_end |= end.is_some();
+            unit.force = Some(step);
+            return;
+        }
         let record = self.build_record(saga, end);
         self.database.apply(ctx.force(step, record));
     }
 
+    /// Durably deletes the outcome of a parked saga.
+    pub(super) fn force_reopening(&mut self, saga_id: u64, ctx: &mut Ctx<'_>) {
+        if let Some(unit) = &mut self.workers.current {
+            unit.end = None;
+            unit.has_changed_end = true;
+            unit.force = Some(Step::ForceTurn);
+            return;
+        }
+        let mut txn = self.database.begin();
+        txn.delete(Ends, saga_id).expect("a parked saga has a row");
+        let record = txn.commit();
+        self.database.apply(ctx.force(Step::ForceTurn, record));
+    }
+
+    /// Logs the changes of a worker's transaction, if it has any.
+    pub(super) fn write_back(&mut self, unit: &UnitOfWork, ctx: &mut Ctx<'_>) {
+        let saga_id = unit.input.saga();
+        if unit.has_changed_end && unit.end.is_none() && self.is_finished(saga_id) {
+            self.force_reopening(saga_id, ctx);
+        }
+        let end = unit.end.filter(|_| unit.has_changed_end);
+        match (unit.saga.clone(), unit.force) {
+            (Some(saga), Some(step)) => self.force_progress(step, saga, end, ctx),
+            (Some(saga), None) if unit.has_changed_saga => self.log_progress(saga, ctx),
+            _ => {}
+        }
+    }
+
     /// Logs a saga's progress without an fsync, if it has changed.
     pub(super) fn log_progress(&mut self, saga: Saga, ctx: &mut Ctx<'_>) {
-        if self.database.get(Sagas, saga.number) != Some(&saga) {
+        if let Some(unit) = &mut self.workers.current {
+            unit.put(saga);
+        } else if self.database.get(Sagas, saga.number) != Some(&saga) {
             let record = self.build_record(saga, None);
             self.database.apply(ctx.write(record));
         }
@@ -138,12 +189,19 @@ impl Saga {
         self.steps[usize::from(step)] = state;
     }
 
-    /// Returns whether a step is waiting and all its predecessors are done.
-    pub(super) fn is_ready(&self, step: u16, plan: &Plan, ctx: &mut Ctx<'_>) -> bool {
+    /// Returns whether a step is waiting and all its predecessors are among the `achieved` steps.
+    pub(super) fn is_ready(
+        &self,
+        step: u16,
+        achieved: u32,
+        plan: &Plan,
+        ctx: &mut Ctx<'_>,
+    ) -> bool {
+        if self.alternatives.contains(step) {
+            return self.step_state(step) == StepState::Waits && self.has_original_failed(step);
+        }
         let predecessors = plan.step(step).predecessors;
-        let done =
-            plan.step_ids().filter(|&predecessor| self.step_state(predecessor) == StepState::Done);
-        let missing = done.fold(predecessors, |missing, predecessor| missing & !(1 << predecessor));
+        let missing = predecessors & !achieved;
         self.step_state(step) == StepState::Waits
             && (missing == 0 || (missing != predecessors && !ctx.step(Step::WaitAtBarrier)))
     }
@@ -155,13 +213,16 @@ pub(super) fn facts(commit: &database::Commit<Row>, facts: &mut Facts) {
     for change in commit.changes.iter() {
         match &change.row {
             Some(Row::Plans(steps)) => plan = steps,
-            Some(Row::Sagas(Saga { number: saga, .. })) => {
+            Some(Row::Sagas(Saga { number: saga, alternatives, .. })) => {
                 for (step, &(after, kind)) in (0..).zip(plan) {
                     facts.emit(Fact::Planned { saga: *saga, step, after, kind });
+                    if alternatives.contains(step) {
+                        facts.emit_custom(&PlannedAlternative { saga: *saga, step });
+                    }
                 }
             }
             Some(Row::Ends(EndState { saga, end })) => facts.emit(Fact::SagaEnded(*saga, *end)),
-            None => {} // An operator resumed the saga.
+            None => {} // An operator resumed the saga, or the store deleted it.
         }
     }
 }

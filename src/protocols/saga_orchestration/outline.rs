@@ -2,7 +2,10 @@
 //!
 //! The saga check's properties that this rules out do not apply to the scenario.
 
-use super::settings::{Action, AfterCrash, Config, Lock, PlannedStep, Recovery, RefusalRule};
+use super::{
+    plan::PlannedStep,
+    settings::{Action, AfterCrash, Config, Lock, Recovery},
+};
 use crate::{
     engine::events::facts::StepKind,
     protocols::prelude::*,
@@ -19,17 +22,21 @@ impl Config {
             || inputs.requests != [PLACE_ORDER_REQUEST]
             || self.after_crash == AfterCrash::Compensate && inputs.has_faults;
         let keeps_steps = self.recovery == Recovery::Partial && !can_be_aborted;
-        let outline = |step: &PlannedStep| StepOutline {
+        let plan = self.plan();
+        let outline = |(index, step): (u16, &PlannedStep)| StepOutline {
             kind: step.kind,
             predecessors: step.predecessors,
             can_be_undone: step.kind == StepKind::Compensable
                 || step.kind == StepKind::Kept && !keeps_steps,
-            is_set_to_fail: self.is_set_to_fail(step),
+            is_set_to_fail: plan
+                .alternatives
+                .group(index)
+                .all(|it| self.is_set_to_fail(plan.step(it))),
             changes_balance: step.action != Action::Note,
         };
         SagaOutline {
-            steps: self.plan().steps.iter().map(outline).collect(),
-            retries_failures: self.recovery == Recovery::Forward,
+            steps: (0..).zip(plan.steps.iter()).map(outline).collect(),
+            retries_failures: self.recovery == Recovery::Forward && plan.alternatives.is_empty(),
             has_faults: inputs.has_faults,
             can_be_aborted,
         }
@@ -43,11 +50,6 @@ impl Config {
             Action::Charge => self.credit < ample.credit || ample.price < self.price,
         };
         let is_locked = step.action != Action::Note && self.lock != Lock::None;
-        let is_refused = match &self.refuse {
-            RefusalRule::Never => false,
-            RefusalRule::Chance(_) => true,
-            RefusalRule::Always(names) => names.contains(&step.name),
-        };
-        is_scarce || is_locked || is_refused
+        is_scarce || is_locked || self.refuse.may_refuse(&step.name)
     }
 }

@@ -16,7 +16,8 @@
 use super::{
     Ctx, Message, Order, RejectionKind, Step, StepId, StepRequest,
     formatting::FormatCompact,
-    settings::{Action, Config, Plan, RefusalRule, Update},
+    plan::Plan,
+    settings::{Action, Config, Update},
 };
 use crate::{
     engine::events::facts::StepKind,
@@ -24,7 +25,7 @@ use crate::{
         blocks::database::{self, Database, Retention, Transaction},
         prelude::*,
     },
-    vocabulary::sentences::shop_balance,
+    vocabulary::{patterns::UndoRefused, sentences::shop_balance},
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, sync::Arc};
@@ -167,11 +168,7 @@ impl ServiceState {
             |account| self.lock_holder(account).is_some_and(|holder| holder != step_id.saga);
         is_overdraft
             || transfer.is_some_and(|transfer| is_locked(transfer.from) || is_locked(transfer.to))
-            || match &ctx.config().refuse {
-                RefusalRule::Never => false,
-                RefusalRule::Chance(chance) => ctx.chance("refuse", topic(step_id), *chance),
-                RefusalRule::Always(names) => names.iter().any(|known| known == name),
-            }
+            || ctx.config().refuse.refuses(name, ("refuse", topic(step_id)), ctx)
     }
 }
 
@@ -184,6 +181,11 @@ impl ServiceState {
             Some(StepOutcome::Undone) if ctx.step(Step::IdempotentCompensation) => {}
             // Needs an operator.
             Some(StepOutcome::Done) if self.is_changed_since(step_id, ctx.config()) => return,
+            Some(StepOutcome::Done) if self.refuses_undo(step_id, ctx) => {
+                let StepId { saga, step } = step_id;
+                ctx.emit_facts(None, |facts| facts.emit_custom(&UndoRefused { saga, step }));
+                return ctx.send(from, Message::UndoRefused(step_id));
+            }
             Some(StepOutcome::Done | StepOutcome::Undone) => self.compensate(step_id, ctx),
             None if ctx.step(Step::UndoOnlyWhatIsDone) => self.write_tombstone(step_id, ctx),
             None => {
@@ -201,6 +203,11 @@ impl ServiceState {
             }
         }
         ctx.send(from, Message::Undid(step_id));
+    }
+
+    fn refuses_undo(&self, step_id: StepId, ctx: &mut Ctx<'_>) -> bool {
+        let name = &self.plan.step(step_id.step).name;
+        ctx.config().refuse_undo.refuses(name, ("refuse_undo", topic(step_id)), ctx)
     }
 
     /// Handles a compensation that arrived before its step, so that the step is rejected later.

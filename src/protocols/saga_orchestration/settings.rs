@@ -2,27 +2,25 @@
 //!
 //! ```text
 //!   steps: [(name: "order", …), (name: "payment", after: ["order"], …), (name: "deliver", steps: […])]
-//!      └─ resolve ──▶ Plan: steps numbered from 0, each with its set of predecessors
 //!
 //!   default plan          ┌─▶ inventory ─┐
 //!                 order ──┤              ├─▶ shipping (pivot) ──▶ notification (retriable)
 //!                         └─▶ payment ───┘
 //! ```
-//!
-//! A step with its own `steps` is a nested saga and is flattened: its steps inherit its
-//! predecessors, and its successors wait for its last steps. It therefore fails and is compensated
-//! like any other part of the plan. With its own record, a nested saga that completed and was then
-//! compensated would have two outcomes.
-//!
-//! Limits: at most 32 steps in total. Every other step must precede or follow the pivot.
 
+use super::plan::validate_kinds;
 use crate::{
-    base::{quantity::Probability, settings::Described as _},
+    base::settings::Described as _,
     engine::events::facts::StepKind,
-    protocols::{blocks::rpc, prelude::*},
+    protocols::{
+        blocks::{
+            rpc,
+            saga_policies::{FailedUndo, RefusalRule},
+        },
+        prelude::*,
+    },
 };
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
 
 crate::settings! {
     /// Settings of the protocol.
@@ -45,8 +43,17 @@ crate::settings! {
         pub compensation: rpc::Settings = rpc::Settings { attempts_max: u16::MAX, ..default_call_settings() },
         /// How long to wait before a call that must succeed is retried.
         pub pause: Duration = Duration::from_millis(20) => Bounds::LONGER_THAN_NOTHING,
-        /// Injected step failures: random, or always for named steps.
+        /// Injected step failures: random, or always for named steps. Retriable steps never fail.
         pub refuse: RefusalRule = RefusalRule::Never,
+        /// Injected refusals of compensations: random, or always for named steps.
+        pub refuse_undo: RefusalRule = RefusalRule::Never,
+        /// What the orchestrator does when a compensation is refused.
+        pub failed_undo: FailedUndo = FailedUndo::Retry,
+        /// A saga store with concurrent workers. If omitted, the orchestrator handles one message
+        /// at a time, and keeps every saga.
+        pub store: Option<Store> = None,
+        /// What a worker of the store does with a reply whose saga it does not find.
+        pub unmatched: UnmatchedPolicy = UnmatchedPolicy::Drop,
         /// Whether a saga takes semantic locks on values that it may still compensate.
         pub lock: Lock = Lock::None,
         /// How a compensation undoes a change of a balance.
@@ -85,6 +92,9 @@ crate::settings! {
         /// The inner steps, if this is a nested saga.
         #[serde(default)]
         pub steps: Vec<StepPlan>,
+        /// The step that this one replaces if that fails. It takes that step's place in the plan.
+        #[serde(default)]
+        pub instead_of: Option<String>,
     }
 }
 
@@ -130,7 +140,7 @@ impl Service {
         NodeId(self as u16 + 1)
     }
 
-    fn default_action(self) -> Action {
+    pub(super) fn default_action(self) -> Action {
         match self {
             Self::Inventory => Action::Reserve,
             Self::Payment => Action::Charge,
@@ -176,17 +186,26 @@ crate::settings! {
         Compensate,
     }
 
-    /// Injected step failures. Retriable steps never fail.
-    #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+    /// A database that holds each saga as a row, and the workers that change those rows.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct Store {
+        /// How many messages are handled at once.
+        pub workers: u16 = 2 => Bounds::from(1).to(64),
+        /// How long after loading a saga a worker commits.
+        pub latency: Duration = Duration::from_millis(5) => Bounds::LONGER_THAN_NOTHING,
+        /// How long a finished saga is kept after its last message. Forever if omitted.
+        pub keep_finished: Option<Duration> = None,
+    }
+
+    /// What a worker does with a reply whose saga is not in the store, either not yet or no longer.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
     #[serde(deny_unknown_fields)]
-    #[serde(rename = "Refuse")]
-    pub enum RefusalRule {
-        /// Injects no failures.
-        Never,
-        /// Rejects each step with this probability.
-        Chance(Probability),
-        /// Always rejects the named steps.
-        Always(Vec<String>),
+    pub enum UnmatchedPolicy {
+        /// Discards it.
+        Drop,
+        /// Has it delivered again this many times, `pause` apart, and then parks it for an operator.
+        Redeliver(u16),
     }
 
     /// Whether a saga takes semantic locks on values that it may still compensate.
@@ -204,6 +223,10 @@ crate::settings! {
 }
 
 impl Config {
+    pub(super) fn deletes_sagas(&self) -> bool {
+        self.store.is_some_and(|store| store.keep_finished.is_some())
+    }
+
     /// Returns whether an order of this quantity takes semantic locks.
     pub(super) fn takes_locks(&self, quantity: i64) -> bool {
         match self.lock {
@@ -240,6 +263,7 @@ pub(super) const ALTERNATIVES: &[Alternative] = &[
     },
     Alternative { settings: &[("recovery", "Forward")], called: "forward recovery" },
     Alternative { settings: &[("recovery", "Backward")], called: "backward recovery" },
+    Alternative { settings: &[("unmatched", "Drop")], called: "replies without a saga dropped" },
 ];
 
 fn default_call_settings() -> rpc::Settings {
@@ -257,6 +281,7 @@ fn order_flow() -> Vec<StepPlan> {
         kind,
         call: None,
         steps: Vec::new(),
+        instead_of: None,
     };
     vec![
         step(Service::Order, &[], StepKind::Compensable),
@@ -267,66 +292,8 @@ fn order_flow() -> Vec<StepPlan> {
     ]
 }
 
-/// The flattened and numbered steps that every saga executes.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Plan {
-    pub(super) steps: List<PlannedStep>,
-}
-
-/// One step of a plan.
-#[derive(Clone, Debug)]
-pub(super) struct PlannedStep {
-    pub(super) name: String,
-    pub(super) service: Service,
-    pub(super) action: Action,
-    /// A bitset of the direct predecessors.
-    pub(super) predecessors: u32,
-    pub(super) kind: StepKind,
-    pub(super) call: rpc::Settings,
-}
-
-impl Plan {
-    /// Returns a step's direct successors.
-    pub(super) fn successors(&self, step: u16) -> impl Iterator<Item = u16> + '_ {
-        self.step_ids().filter(move |&other| self.step(other).predecessors >> step & 1 == 1)
-    }
-
-    pub(super) fn step(&self, step: u16) -> &PlannedStep {
-        &self.steps[usize::from(step)]
-    }
-
-    pub(super) fn step_ids(&self) -> std::ops::Range<u16> {
-        0..self.steps.len() as u16
-    }
-
-    /// Returns a bitset of a step's transitive predecessors.
-    fn ancestors(&self, step: u16) -> u32 {
-        let mut all = self.step(step).predecessors;
-        for number in self.step_ids().rev() {
-            if all >> number & 1 == 1 {
-                all |= self.step(number).predecessors;
-            }
-        }
-        all
-    }
-}
-
-const STEPS_MAX: usize = 32;
-
 /// Derived configuration and validation.
 impl Config {
-    /// Flattens the steps. Unresolved names are skipped here and reported by [`Self::validate`].
-    pub(super) fn plan(&self) -> Plan {
-        self.resolve().0
-    }
-
-    fn resolve(&self) -> (Plan, Vec<String>) {
-        let mut flattener =
-            PlanFlattener { config: self, plan: Plan::default(), errors: Vec::new() };
-        flattener.flatten(&self.steps, 0);
-        (flattener.plan, flattener.errors)
-    }
-
     /// Returns the nodes: the orchestrator, then the services.
     pub(super) fn topology() -> Vec<NodeSpec> {
         let orchestrator = NodeSpec::new("orchestrator", "orchestrator").serving_clients();
@@ -339,7 +306,9 @@ impl Config {
         let calls = self.call.idle().into_iter().map(|idle| idle.inside("call"));
         let compensations =
             self.compensation.idle().into_iter().map(|idle| idle.inside("compensation"));
-        calls.chain(compensations).collect()
+        let reason = "every reply finds its saga without a `store`";
+        let store = UnusedSetting::among(&[(self.store.is_none(), "unmatched", reason)]);
+        calls.chain(compensations).chain(self.refuse_undo.idle_policy()).chain(store).collect()
     }
 
     /// Returns the invalid settings.
@@ -349,6 +318,10 @@ impl Config {
         errors.extend(self.call.validate("call"));
         errors.extend(self.compensation.validate("compensation"));
         errors.extend(validate_calls(&self.steps));
+        errors.extend(self.refuse_undo.validate_undo(|name| {
+            let mut named = plan.steps.iter().filter(|step| step.name == name);
+            named.any(|step| matches!(step.kind, StepKind::Compensable | StepKind::Kept))
+        }));
         let mut report = |field, reason| errors.push(BadSetting { field, reason });
         let is_resolved = reasons.is_empty();
         let plan_errors = if is_resolved { validate_kinds(&plan) } else { reasons };
@@ -373,98 +346,4 @@ fn validate_calls(steps: &[StepPlan]) -> Vec<BadSetting> {
         errors.extend(validate_calls(&step.steps));
     }
     errors
-}
-
-/// Checks that compensable steps precede the pivot and retriable steps follow it.
-fn validate_kinds(plan: &Plan) -> Vec<String> {
-    let of_kind = |kind| move |&step: &u16| plan.step(step).kind == kind;
-    let pivots: Vec<u16> = plan.step_ids().filter(of_kind(StepKind::Pivot)).collect();
-    let mut errors = Vec::new();
-    if pivots.len() > 1 {
-        errors.push("`steps` may contain at most one step of kind `Pivot`".to_owned());
-    }
-    let pivot = pivots.first().copied();
-    for step in plan.step_ids() {
-        let planned = plan.step(step);
-        let name = &planned.name;
-        match planned.kind {
-            StepKind::Pivot => {}
-            StepKind::Retriable => {
-                if pivot.is_none_or(|pivot| plan.ancestors(step) >> pivot & 1 == 0) {
-                    errors.push(format!("retriable step `{name}` must follow a pivot"));
-                }
-            }
-            StepKind::Compensable | StepKind::Kept => {
-                if pivot.is_some_and(|pivot| plan.ancestors(pivot) >> step & 1 == 0) {
-                    errors.push(format!("compensable step `{name}` must precede the pivot"));
-                }
-            }
-        }
-        let is_unkept_predecessor = |&before: &u16| {
-            planned.predecessors >> before & 1 == 1 && plan.step(before).kind != StepKind::Kept
-        };
-        if planned.kind == StepKind::Kept
-            && plan.step_ids().any(|before| is_unkept_predecessor(&before))
-        {
-            errors.push(format!(
-                "step `{name}` has kind `Kept`, so all its predecessors must be `Kept` too"
-            ));
-        }
-    }
-    errors
-}
-
-/// Flattens nested steps into a plan and collects errors.
-struct PlanFlattener<'a> {
-    config: &'a Config,
-    plan: Plan,
-    errors: Vec<String>,
-}
-
-impl PlanFlattener<'_> {
-    /// Adds a saga's steps with `outer` as their predecessors. Returns a bitset of its last steps.
-    fn flatten(&mut self, steps: &[StepPlan], outer: u32) -> u32 {
-        let mut known: SmallVec<[(&str, u32); 8]> = SmallVec::new();
-        let mut awaited = 0;
-        for step in steps {
-            let mut predecessors = outer;
-            for name in &step.after {
-                match known.iter().find(|(known, _)| known == name) {
-                    Some((_, bits)) => predecessors |= bits,
-                    None => {
-                        self.errors.push(format!("`{name}` must be listed before `{}`", step.name));
-                    }
-                }
-            }
-            if known.iter().any(|(known, _)| *known == step.name) {
-                self.errors.push(format!("two steps are named `{}`; rename one", step.name));
-            }
-            awaited |= predecessors;
-            let bits = if step.steps.is_empty() {
-                self.add(step, predecessors)
-            } else {
-                self.flatten(&step.steps, predecessors)
-            };
-            known.push((&step.name, bits));
-        }
-        if known.is_empty() {
-            self.errors.push("`steps` must contain at least one step".to_owned());
-        }
-        known.iter().fold(0, |all, (_, bits)| all | bits) & !awaited
-    }
-
-    fn add(&mut self, step: &StepPlan, predecessors: u32) -> u32 {
-        let StepPlan { name, service, action, kind, call, .. } = step;
-        if self.plan.steps.len() == STEPS_MAX {
-            self.errors.push(format!("`steps` may contain at most {STEPS_MAX} steps"));
-            return 0;
-        }
-        let name = name.clone();
-        let service = *service;
-        let kind = *kind;
-        let action = action.unwrap_or(service.default_action());
-        let call = call.clone().unwrap_or_else(|| self.config.call.clone());
-        self.plan.steps.push(PlannedStep { name, service, action, predecessors, kind, call });
-        1 << (self.plan.steps.len() - 1)
-    }
 }

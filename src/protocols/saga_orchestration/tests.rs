@@ -149,6 +149,7 @@ fn invalid_plans_are_rejected_with_reasons() {
         name: name.to_owned(),
         service: settings::Service::Order,
         action: None,
+        instead_of: None,
         after: after.iter().map(|&name| name.to_owned()).collect(),
         kind,
         call: None,
@@ -185,4 +186,32 @@ fn invalid_plans_are_rejected_with_reasons() {
         1,
         "a `Kept` step after a `Compensable` one must be rejected"
     );
+}
+
+#[test]
+fn an_alternative_takes_the_place_of_a_plain_compensable_step() {
+    let errors = |alternatives: &str| {
+        let text = format!(
+            r#"#![enable(implicit_some)] (steps: [
+                (name: "pay"), (name: "ship", after: ["pay"], kind: Pivot), {alternatives}
+            ])"#
+        );
+        let config: Config = ron::from_str(&text).expect("the settings parse");
+        let errors = SagaOrchestration::validate(&config);
+        errors.into_iter().map(|error| error.reason).collect::<Vec<_>>().join("; ")
+    };
+    let voucher = r#"(name: "voucher", instead_of: "pay")"#;
+    assert_eq!(errors(&format!(r#"{voucher}, (name: "bill", instead_of: "voucher")"#)), "");
+    let cases = [
+        (r#"(name: "bill", instead_of: "pya")"#, "must be listed before its alternative"),
+        (r#"(name: "bill", instead_of: "ship")"#, "must be of kind `Compensable`"),
+        (r#"(name: "bill", instead_of: "pay")"#, "already has an alternative"),
+        (r#"(name: "bill", instead_of: "voucher", after: ["pay"])"#, "remove its `after`"),
+        (r#"(name: "pay", instead_of: "voucher")"#, "two steps are named `pay`"),
+        (r#"(name: "mail", after: ["voucher"])"#, "`after` must name the step that it replaces"),
+    ];
+    for (step, reason) in cases {
+        let found = errors(&format!("{voucher}, {step}"));
+        assert!(found.contains(reason), "{step}: {found}");
+    }
 }

@@ -4,33 +4,35 @@
 //!   prepare: compute the changes, lock the accounts ──▶ outcome: apply or discard them, unlock
 //! ```
 
-use super::*;
+use super::{settings::WorkRound, *};
+use crate::protocols::blocks::database::Mode;
 
 /// Account balances and locks.
 impl TwoPhaseCommit {
     /// Returns the operation's changes to this participant's accounts.
-    pub(super) fn changes(&self, operation: Operation, ctx: &Ctx<'_>) -> [Option<Change>; 2] {
+    pub(super) fn changes(&self, operation: Operation, ctx: &Ctx<'_>) -> Changes {
         let Operation::Transfer { from, to, amount } = operation else { return [None; 2] };
         let config = ctx.config();
         let change = |account, delta: i64| {
-            let before = self.balances.get(&account).copied().unwrap_or(config.opening_balance);
+            let before = self.balance(account, config);
             let is_local = config.owner(account) == ctx.me();
             is_local.then_some(Change { account, before, after: before + delta })
         };
         [change(from, -amount), change(to, amount)]
     }
 
+    pub(super) fn balance(&self, account: u32, config: &Config) -> i64 {
+        self.balances.get(&account).copied().unwrap_or(config.opening_balance)
+    }
+
     /// Returns whether to vote No: on a lock conflict, an overdraft or an injected rejection.
-    pub(super) fn should_vote_no(
-        &self,
-        txn: TxnId,
-        operation: Operation,
-        ctx: &mut Ctx<'_>,
-    ) -> bool {
-        let changes = self.changes(operation, ctx);
-        let mut changes = changes.iter().flatten();
+    pub(super) fn should_vote_no(&self, txn: Xid, changes: Changes, ctx: &mut Ctx<'_>) -> bool {
+        let is_locked = |account| {
+            self.locks.contains_key(&account)
+                || !self.branches.locks.is_available(txn.key(), account, Mode::Exclusive)
+        };
         let impossible =
-            changes.any(|change| self.locks.contains_key(&change.account) || change.after < 0);
+            changes.iter().flatten().any(|change| is_locked(change.account) || change.after < 0);
         impossible
             || match &ctx.config().refuse {
                 RefusalRule::Never => false,
@@ -49,22 +51,30 @@ impl TwoPhaseCommit {
         }
     }
 
-    pub(super) fn restore_locks(&mut self) {
+    pub(super) fn restore_locks(&mut self, config: &Config) {
         for (_, prepared) in &self.in_doubt.clone() {
             self.lock(prepared);
+            if config.work == WorkRound::First {
+                self.restore_branch_locks(prepared);
+            }
         }
     }
 
     /// Commits or discards a prepared transaction and releases its locks.
-    pub(super) fn apply_outcome(&mut self, txn: TxnId, decision: Decision) {
+    pub(super) fn apply_outcome(&mut self, txn: Xid, decision: Decision) {
         if let Some(prepared) = self.in_doubt.remove(&txn)
             && decision == Decision::Commit
         {
             for change in prepared.changes() {
                 self.balances.insert(change.account, change.after);
             }
+            if let Some(versions) = &mut self.versions {
+                versions.commit(&prepared);
+            }
         }
         self.locks.retain(|_, holder| *holder != txn);
-        self.outcomes.insert(txn, decision);
+        if !self.forgets_outcomes {
+            self.outcomes.insert(txn, decision);
+        }
     }
 }

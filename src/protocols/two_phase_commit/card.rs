@@ -5,13 +5,14 @@
 //!   participant   t1 commit · t3 in doubt                  locks: account 4 by t3
 //! ```
 
-use super::{Record, TwoPhaseCommit, settings::COORDINATOR};
+use super::{Guess, GuessReport, Record, TwoPhaseCommit, Wait, Xid, settings::COORDINATOR};
 use crate::{
-    base::{ids::TxnId, text::plural::plural},
+    base::text::plural::plural,
     engine::{
         api::card::{Card, CardCell, CardContext, Tone},
         events::facts::Decision,
     },
+    protocols::blocks::database::Mode,
 };
 
 type Context<'a> = CardContext<'a, TwoPhaseCommit>;
@@ -29,11 +30,26 @@ pub(super) fn of(node: &TwoPhaseCommit, context: &Context<'_>) -> Card {
 
 fn add_coordinator(mut card: Card, node: &TwoPhaseCommit, context: &Context<'_>) -> Card {
     let mut cells = Vec::new();
+    let mut damage = Vec::new();
     for (record, is_durable) in context.records() {
-        if let Record::Decided(decided) = record {
-            cells.push(outcome_cell(decided.txn, decided.decision).tentative(!is_durable));
+        match record {
+            Record::Decided(decided) | Record::Audited(decided, _) => {
+                cells.push(outcome_cell(decided.txn, decided.decision).tentative(!is_durable));
+            }
+            Record::Reported(GuessReport { guess, participant, decision })
+                if guess.outcome != *decision =>
+            {
+                let text = format!("{} guessed wrong", context.name(*participant));
+                damage.push(cell(guess.txn, &text, Tone::Bad));
+            }
+            Record::Hazard(txn, participant) => {
+                let text = format!("unknown at {}", context.name(*participant));
+                damage.push(cell(*txn, &text, Tone::Bad));
+            }
+            _ => {}
         }
     }
+    cells.extend(node.rounds.keys().map(|txn| cell(*txn, "working", Tone::Active).tentative(true)));
     for (txn, votes) in node.vote_tallies.iter() {
         let received = votes.yes.union(votes.read_only).union(votes.no).len();
         let text = format!("{received}/{} votes", votes.cohort.len());
@@ -43,7 +59,8 @@ fn add_coordinator(mut card: Card, node: &TwoPhaseCommit, context: &Context<'_>)
     if unacknowledged > 0 {
         card = card.badge(format!("{unacknowledged} unacknowledged"), Tone::Plain);
     }
-    card.strip(if context.is_down() { "decisions on disk" } else { "decisions" }, cells)
+    let card = card.strip(if context.is_down() { "decisions on disk" } else { "decisions" }, cells);
+    if damage.is_empty() { card } else { card.strip("reported damage", damage) }
 }
 
 fn add_participant(mut card: Card, node: &TwoPhaseCommit, context: &Context<'_>) -> Card {
@@ -52,11 +69,26 @@ fn add_participant(mut card: Card, node: &TwoPhaseCommit, context: &Context<'_>)
         let finished = match *record {
             Record::Outcome(txn, decision) => outcome_cell(txn, decision),
             Record::Refused(txn) | Record::Declined(txn) => cell(txn, "voted no", Tone::Bad),
+            Record::Guessed { guess: Guess { txn, outcome, .. }, .. } => {
+                let text =
+                    if outcome == Decision::Commit { "guessed commit" } else { "guessed abort" };
+                cell(txn, text, Tone::Warning)
+            }
             _ => continue,
         };
         cells.push(finished.tentative(!is_durable));
     }
     cells.extend(node.in_doubt.keys().map(|txn| cell(*txn, "prepared", Tone::Warning)));
+    let waits = node.waits();
+    for branch in node.branches.open.values() {
+        let state = match waits.iter().find(|wait| wait.waiter == branch.txn) {
+            Some(Wait { blocker, .. }) => {
+                cell(branch.txn, &format!("waits for {blocker}"), Tone::Warning)
+            }
+            None => cell(branch.txn, "working", Tone::Active),
+        };
+        cells.push(state.tentative(true));
+    }
     if let Some((txn, _)) = node.in_doubt.first() {
         let waiting = match node.in_doubt.len() {
             1 => format!("{txn} awaits the decision"),
@@ -64,19 +96,31 @@ fn add_participant(mut card: Card, node: &TwoPhaseCommit, context: &Context<'_>)
         };
         card = card.role("in doubt", Tone::Warning).badge(waiting, Tone::Warning);
     }
-    let lock = |(account, txn): (&u32, &TxnId)| {
-        CardCell::new(format!("by {txn}")).caption(format!("account {account}")).tone(Tone::Warning)
-    };
-    card.strip("transactions", cells).strip("locks", node.locks.iter().map(lock).collect())
+    card.strip("transactions", cells).strip("locks", lock_cells(node))
 }
 
-fn outcome_cell(txn: TxnId, decision: Decision) -> CardCell {
+fn lock_cells(node: &TwoPhaseCommit) -> Vec<CardCell> {
+    let lock = |account: u32, text: String| {
+        CardCell::new(text).caption(format!("account {account}")).tone(Tone::Warning)
+    };
+    let mut cells: Vec<CardCell> =
+        node.locks.iter().map(|(account, txn)| lock(*account, format!("by {txn}"))).collect();
+    for (account, key, mode) in node.branches.locks.holders() {
+        if let Some(branch) = node.branches.open.get(&key) {
+            let verb = if mode == Mode::Shared { "read by" } else { "by" };
+            cells.push(lock(account, format!("{verb} {}", branch.txn)).tentative(true));
+        }
+    }
+    cells
+}
+
+fn outcome_cell(txn: Xid, decision: Decision) -> CardCell {
     match decision {
         Decision::Commit => cell(txn, "commit", Tone::Good),
         Decision::Abort => cell(txn, "abort", Tone::Bad),
     }
 }
 
-fn cell(txn: TxnId, text: &str, tone: Tone) -> CardCell {
+fn cell(txn: Xid, text: &str, tone: Tone) -> CardCell {
     CardCell::new(text).caption(txn.to_string()).tone(tone)
 }

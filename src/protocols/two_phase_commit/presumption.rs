@@ -4,7 +4,7 @@
 
 use super::*;
 
-pub(super) fn choose_presumption(txn: TxnId, ctx: &mut Ctx<'_>) -> Presume {
+pub(super) fn choose_presumption(txn: Xid, ctx: &mut Ctx<'_>) -> Presume {
     match ctx.config().presume {
         Presumption::Nothing => Presume::Nothing,
         Presumption::Abort => Presume::Abort,

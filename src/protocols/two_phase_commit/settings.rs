@@ -4,22 +4,17 @@
 //!   TwoPhaseCommit(participants: 3, presume: Abort, …) ──▶ topology · cohorts · acknowledgements
 //! ```
 //!
-//! Validation rejects contradictory settings. Choices are enums instead of booleans so that
-//! scenarios are self-explanatory.
+//! Choices are enums instead of booleans so that scenarios are self-explanatory.
 
 use super::Presume;
-use crate::{
-    base::{quantity::Probability, settings::Described as _},
-    engine::events::facts::Decision,
-    protocols::prelude::*,
-};
+use crate::{base::quantity::Probability, engine::events::facts::Decision, protocols::prelude::*};
 use serde::Deserialize;
 
 crate::settings! {
     /// Settings of the protocol.
     #[derive(Clone, Debug, Deserialize)]
     #[serde(default, deny_unknown_fields)]
-    pub struct Config {
+    pub struct Settings {
         /// The number of participants (`p1`, `p2`, …).
         pub participants: u16 = 3 => Bounds::from(1).to(60),
         /// The outcome of a transaction that the coordinator has no record of.
@@ -29,7 +24,7 @@ crate::settings! {
         /// Whether a participant that changed nothing skips phase 2. Has no effect with
         /// `presume: Nothing`.
         pub read_only_votes: ReadOnlyVotes = ReadOnlyVotes::On,
-        /// The termination protocol: which nodes an in-doubt participant asks for the outcome.
+        /// The termination protocol: how an in-doubt participant learns the outcome.
         pub termination: Termination = Termination::Coordinator,
         /// Which node begins a transaction.
         pub begin: Initiator = Initiator::Coordinator,
@@ -43,6 +38,21 @@ crate::settings! {
         pub resend_interval: Duration = Duration::from_millis(50) => Bounds::LONGER_THAN_NOTHING,
         /// How often an in-doubt participant asks for the outcome.
         pub inquiry_interval: Duration = Duration::from_millis(50) => Bounds::LONGER_THAN_NOTHING,
+        /// When the participants of a transfer lock and execute. An audit always does so first.
+        pub work: WorkRound = WorkRound::InPrepare,
+        /// How long a participant keeps work that is not prepared, and how long a work round with
+        /// lock waits may take. By default, five times `vote_deadline`.
+        pub work_limit: Option<Duration> = None,
+        /// What a transaction does if an account is locked.
+        pub conflict: ConflictPolicy = ConflictPolicy::Refuse,
+        /// What a participant does while it is in doubt.
+        pub in_doubt: InDoubtPolicy = InDoubtPolicy::Wait,
+        /// Whether a participant remembers the transactions that it has prepared and finished.
+        pub outcomes: OutcomeRetention = OutcomeRetention::Kept,
+        /// What the coordinator does if a participant answers a decision with `Unknown`.
+        pub unknown: UnknownReaction = UnknownReaction::Done,
+        /// Where the id of a transaction comes from.
+        pub ids: IdScheme = IdScheme::Request,
     }
 }
 
@@ -59,6 +69,14 @@ pub(super) const ALTERNATIVES: &[Alternative] = &[
     Alternative { settings: &[("presume", "Abort")], called: "presumed abort" },
     Alternative { settings: &[("presume", "Commit")], called: "presumed commit" },
     Alternative { settings: &[("read_only_votes", "Off")], called: "no read-only votes" },
+    Alternative { settings: &[("conflict", "Wait(WaitDie)")], called: "wait-die" },
+    Alternative {
+        settings: &[("conflict", r#"Wait(Global(every: "50ms"))"#)],
+        called: "global deadlock detection",
+    },
+    Alternative { settings: &[("in_doubt", "Wait")], called: "no heuristic decisions" },
+    Alternative { settings: &[("unknown", "Done")], called: "`Unknown` as an acknowledgement" },
+    Alternative { settings: &[("outcomes", "Kept")], called: "participants that keep outcomes" },
 ];
 
 crate::settings! {
@@ -97,7 +115,7 @@ crate::settings! {
         Off,
     }
 
-    /// The termination protocol: which nodes an in-doubt participant asks for the outcome.
+    /// The termination protocol: how an in-doubt participant learns the outcome.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
     #[serde(deny_unknown_fields)]
     pub enum Termination {
@@ -105,6 +123,112 @@ crate::settings! {
         Coordinator,
         /// Asks the coordinator and the other participants.
         Cooperative,
+        /// Never asks. The coordinator lists the prepared transactions of all participants, as in XA.
+        Scan(ScanSchedule),
+    }
+
+    /// When the coordinator scans for prepared transactions.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum ScanSchedule {
+        /// Only when it starts.
+        AtBoot,
+        /// When it starts, and then at this interval.
+        Every(Duration => Bounds::LONGER_THAN_NOTHING),
+    }
+
+    /// When the participants of a transfer lock and execute.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum WorkRound {
+        /// When they receive `Prepare`.
+        InPrepare,
+        /// In a round before `Prepare`: first the payer's participant, then the payee's.
+        First,
+    }
+
+    /// What a transaction does if an account is locked.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum ConflictPolicy {
+        /// It aborts.
+        Refuse,
+        /// It waits, which can cause deadlocks. Requires `work: First`.
+        Wait(DeadlockPolicy),
+    }
+
+    /// How deadlocks are broken or prevented.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum DeadlockPolicy {
+        /// Each participant breaks the cycles among its own locks. A cycle across participants
+        /// lasts until `work_limit`.
+        Local,
+        /// A transaction waits only for younger ones, and otherwise aborts, so no cycle forms.
+        WaitDie,
+        /// As `Local`, and the coordinator merges the participants' waits to find the other cycles.
+        Global {
+            /// How often a participant with waiting transactions sends its waits.
+            every: Duration => Bounds::LONGER_THAN_NOTHING,
+        },
+    }
+
+    /// What a participant does while it is in doubt.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum InDoubtPolicy {
+        /// It waits for the outcome.
+        Wait,
+        /// It makes a heuristic decision, which releases its locks but may be wrong.
+        Guess {
+            /// How long it waits first. A crash restarts the wait.
+            after: Duration,
+            /// What it decides.
+            outcome: GuessedOutcome,
+        },
+    }
+
+    /// The outcome that a participant guesses.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum GuessedOutcome {
+        /// It applies its changes.
+        Commit,
+        /// It discards them.
+        Abort,
+    }
+
+    /// Whether a participant remembers the transactions that it has prepared and finished.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum OutcomeRetention {
+        /// Forever, so it acknowledges a repeated decision and ignores a repeated `Prepare`.
+        Kept,
+        /// Not at all, as in XA, so it answers a repeated decision with `Unknown`.
+        Forgotten,
+    }
+
+    /// What the coordinator does if a participant answers a decision with `Unknown`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum UnknownReaction {
+        /// It takes the answer for an acknowledgement.
+        Done,
+        /// It sends the decision again.
+        Resend,
+        /// It reports that the outcome may be mixed, which XA calls a hazard.
+        Report,
+    }
+
+    /// Where the id of a transaction comes from.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum IdScheme {
+        /// It is the id of the client's request.
+        Request,
+        /// The coordinator numbers its transactions. If clients retry, it first syncs which number
+        /// a request has got.
+        Counter,
     }
 
     /// Which node begins a transaction.
@@ -147,10 +271,19 @@ crate::settings! {
     }
 }
 
+impl From<GuessedOutcome> for Decision {
+    fn from(outcome: GuessedOutcome) -> Self {
+        match outcome {
+            GuessedOutcome::Commit => Self::Commit,
+            GuessedOutcome::Abort => Self::Abort,
+        }
+    }
+}
+
 /// The coordinator's node, which it may share with the first participant.
 pub(super) const COORDINATOR: NodeId = NodeId(0);
 
-impl Config {
+impl Settings {
     fn is_co_located(&self) -> bool {
         self.begin == Initiator::ResourceManager { coordinator: CoordinatorPlacement::CoLocated }
     }
@@ -168,8 +301,22 @@ impl Config {
             Operation::Transfer { from, to, .. } if self.enlist == Enlistment::Owners => {
                 NodeSet::of(self.owner(from)).with(self.owner(to))
             }
-            _ => (0..self.participants).map(|index| self.participant(index)).collect(),
+            _ => self.all_participants(),
         }
+    }
+
+    pub(super) fn all_participants(&self) -> NodeSet {
+        (0..self.participants).map(|index| self.participant(index)).collect()
+    }
+
+    pub(super) fn work_limit(&self) -> Duration {
+        let default = Duration::from_nanos(self.vote_deadline.as_nanos().saturating_mul(5));
+        self.work_limit.unwrap_or(default)
+    }
+
+    /// Whether an in-doubt participant asks for the outcome.
+    pub(super) const fn do_participants_ask(&self) -> bool {
+        !matches!(self.termination, Termination::Scan(_))
     }
 
     /// Whether a decision is acknowledged, and remembered until it is.
@@ -194,29 +341,5 @@ impl Config {
         });
         let coordinator = (!self.is_co_located()).then_some(coordinator);
         coordinator.into_iter().chain(participants).collect()
-    }
-
-    /// Returns the invalid settings.
-    pub(super) fn validate(&self) -> Vec<BadSetting> {
-        let mut errors = self.refused();
-        let mut report = |field, reason: String| errors.push(BadSetting { field, reason });
-        if self.begin != Initiator::Coordinator && self.enlist != Enlistment::All {
-            let reason = "`begin: ResourceManager` requires `enlist: All`, because the \
-                 participant that starts the commit must take part in it";
-            report("begin", reason.to_owned());
-        }
-        if self.termination == Termination::Cooperative && self.read_only_votes == ReadOnlyVotes::On
-        {
-            let reason = "`termination: Cooperative` requires `read_only_votes: Off`: a read-only \
-                 participant logs nothing, so it would tell its peers that it had voted No";
-            report("termination", reason.to_owned());
-        }
-        if let RefusalRule::Always(names) = &self.refuse {
-            let known = |name: &String| (1..=self.participants).any(|p| *name == format!("p{p}"));
-            for name in names.iter().filter(|name| !known(name)) {
-                report("refuse", format!("`refuse` names `{name}`, which is not a participant"));
-            }
-        }
-        errors
     }
 }

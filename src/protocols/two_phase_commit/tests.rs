@@ -11,7 +11,7 @@ use crate::engine::api::test_bench::{Bench, BenchEffect, EffectOf};
 
 type Effect = EffectOf<TwoPhaseCommit>;
 
-const T1: TxnId = TxnId(1);
+const T1: Xid = Xid::of_request(TxnId(1));
 const TRANSFER: Operation = Operation::Transfer { from: 0, to: 1, amount: 5 };
 
 fn bench() -> Bench<TwoPhaseCommit> {
@@ -20,14 +20,14 @@ fn bench() -> Bench<TwoPhaseCommit> {
 
 fn prepare_request(presume: Presume) -> PrepareRequest {
     let cohort = NodeSet::of(NodeId(1)).with(NodeId(2));
-    PrepareRequest { txn: T1, operation: TRANSFER, presume, cohort }
+    PrepareRequest { txn: T1, operation: TRANSFER, presume, cohort, version: None }
 }
 
 /// Returns the prepared transaction of p1, which owns account 0.
 fn prepared_txn(presume: Presume) -> PreparedTxn {
     let change = Change { account: 0, before: 100, after: 95 };
     let PrepareRequest { txn, cohort, .. } = prepare_request(presume);
-    PreparedTxn { txn, presume, cohort, writes: [Some(change), None] }
+    PreparedTxn { txn, presume, cohort, writes: [Some(change), None], is_audit: false }
 }
 
 /// Returns the effects without timer operations and trace annotations.
@@ -68,8 +68,8 @@ fn a_decision_is_forced_before_it_is_announced() {
 
 #[test]
 fn presumed_commit_logs_the_participants_before_sending_prepare() {
-    let mut bench =
-        Bench::<TwoPhaseCommit>::new(Config { presume: Presumption::Commit, ..Config::default() });
+    let settings = Settings { presume: Presumption::Commit, ..Settings::default() };
+    let mut bench = Bench::<TwoPhaseCommit>::new(settings.into());
     let effects = visible(bench.request("c", OpId(1), TRANSFER));
     assert!(matches!(effects[0], BenchEffect::Force("ForceCollecting", Record::Collecting(..))));
     assert_eq!(effects.len(), 3, "{effects:?}");
@@ -140,4 +140,34 @@ fn a_participant_that_has_not_voted_aborts_durably_before_answering_a_peer() {
     let forced = BenchEffect::Force("ForceOutcome", Record::Refused(T1));
     let decide = Message::Decide(T1, Decision::Abort, Presume::Abort);
     assert_eq!(effects, [forced, to("p2", decide)]);
+}
+
+fn audited_bench() -> Bench<TwoPhaseCommit> {
+    let mut config = Config::default();
+    config.audited = Some(vec![0..=2]);
+    Bench::new(config)
+}
+
+#[test]
+fn a_participant_votes_only_on_the_version_that_the_audit_has_read() {
+    let vote = |version| {
+        let mut bench = audited_bench();
+        bench.message("p1", "c", Message::Execute(T1, Statement::ReadAll));
+        let request = PrepareRequest {
+            operation: Operation::Audit,
+            version,
+            ..prepare_request(Presume::Abort)
+        };
+        visible(bench.message("p1", "c", Message::Prepare(request)))
+    };
+    assert_eq!(vote(Some(0)), [to("c", Message::ReadOnly(T1))]);
+    assert_eq!(vote(Some(1)), [to("c", Message::No(T1))]);
+}
+
+#[test]
+fn a_statement_that_its_abort_has_overtaken_takes_no_lock() {
+    let mut bench = audited_bench();
+    bench.message("p1", "c", Message::Decide(T1, Decision::Abort, Presume::Abort));
+    assert_eq!(bench.message("p1", "c", Message::Execute(T1, Statement::ReadAll)), []);
+    assert!(bench.state("p1").branches.locks.is_empty());
 }

@@ -24,7 +24,7 @@ use crate::{
     },
     protocols::workload::prelude::*,
 };
-use std::{fmt::Debug, sync::Arc};
+use std::{fmt::Debug, ops::RangeInclusive, sync::Arc};
 
 /// The maximum number of operations per client in workloads that derive values from the operation
 /// index.
@@ -42,6 +42,11 @@ pub(super) fn unique_value(draw: &OperationRng<'_>) -> u64 {
 pub(super) trait OperationGenerator: Debug + Send + Sync {
     /// Returns every kind of request that the workload can generate.
     fn kinds(&self) -> Vec<RequestKind>;
+
+    /// Returns the accounts that its transfers may name.
+    fn accounts(&self) -> Option<RangeInclusive<u32>> {
+        None
+    }
 
     /// Returns the client's operation with index `draw.nth()`.
     fn operation(&self, draw: &mut OperationRng<'_>) -> Operation;
@@ -271,6 +276,10 @@ impl Workload for PacedWorkload {
 
     fn asks(&self) -> Vec<RequestKind> {
         self.generator.kinds()
+    }
+
+    fn accounts(&self) -> Vec<RangeInclusive<u32>> {
+        self.generator.accounts().into_iter().collect()
     }
 
     fn first(&self, draw: &mut OperationRng<'_>) -> Duration {

@@ -31,7 +31,7 @@ use crate::{
 };
 use custom::CustomRequest;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{ops::RangeInclusive, sync::Arc};
 
 /// The workload's registry entry.
 pub(super) const ENTRY: WorkloadEntry =
@@ -190,6 +190,17 @@ impl Workload for Requests {
         };
         let kinds: Set<_> = self.clients.iter().flatten().filter_map(kind).collect();
         kinds.iter().copied().collect()
+    }
+
+    fn accounts(&self) -> Vec<RangeInclusive<u32>> {
+        let mut accounts = Set::new();
+        for entry in self.clients.iter().flatten() {
+            if let Operation::Transfer { from, to, .. } = entry.request.ask {
+                accounts.insert(from);
+                accounts.insert(to);
+            }
+        }
+        accounts.iter().map(|&account| account..=account).collect()
     }
 
     fn calls(&self) -> Vec<CallSignature> {

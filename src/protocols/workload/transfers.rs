@@ -9,7 +9,7 @@
 
 use super::pacing::{paced, paced_workload};
 use crate::{engine::events::request_kinds::RequestKind, protocols::workload::prelude::*};
-use std::sync::Arc;
+use std::{ops::RangeInclusive, sync::Arc};
 
 /// The workload's registry entry.
 pub(super) const ENTRY: WorkloadEntry = WorkloadEntry {
@@ -39,6 +39,10 @@ impl OperationGenerator for Transfers {
     fn kinds(&self) -> Vec<RequestKind> {
         let audits = (self.audits != Probability::NEVER).then_some(RequestKind::Audit);
         [RequestKind::Transfer].into_iter().chain(audits).collect()
+    }
+
+    fn accounts(&self) -> Option<RangeInclusive<u32>> {
+        Some(0..=self.accounts.checked_sub(1)?)
     }
 
     fn operation(&self, draw: &mut OperationRng<'_>) -> Operation {

@@ -7,16 +7,20 @@
 //! ```
 //!
 //! The transactions stand on a ring, and their texts beside it, so any length of cycle fits. The
-//! cycle comes from the notes of a full recording.
+//! cycle comes from the notes of a full recording, or from the waits that violate `no_deadlock`.
 //!
 //! Limits: one cycle per run, preferably one of the story.
 
 use super::{Chart, cell};
 use crate::{
     base::ids::{OpId, TxnId},
+    checkers::trackers::lock_waits::{first_deadlock, lock_waits},
     engine::observe::work::LockWait,
     report::{
-        causality::deadlocks::{Cycle, unbroken},
+        causality::{
+            deadlocks::{Cycle, unbroken},
+            spans::simulated_until,
+        },
         event_format::OperationFormatter,
         labels,
         picture::{Badge, CLEARANCE, Colour, FONT_SIZE, MARGIN, Picture, Width},
@@ -59,7 +63,9 @@ pub(in crate::report) struct Deadlock {
 impl Deadlock {
     /// The members have the colours of their steps.
     pub(in crate::report) fn of(run: &Run, steps: &[Step]) -> Option<Self> {
-        let (cycle, is_told) = lock_cycle(run, steps).or_else(|| unbroken_cycle(run, steps))?;
+        let (cycle, is_told) = lock_cycle(run, steps)
+            .or_else(|| unbroken_cycle(run, steps))
+            .or_else(|| lasting_cycle(run, steps))?;
         let members = cycle.into_iter().enumerate().map(|(nth, waiter)| {
             let badge = waiter.lines().find_map(|(badge, _)| *badge);
             let colour = badge.map(|badge| Colour::of_step(steps, &steps[badge.number - 1]));
@@ -155,26 +161,51 @@ impl Deadlock {
 /// Returns the first deadlock that a store noted and none of whose transactions succeeded, and
 /// whether one of them is in the story.
 fn unbroken_cycle(run: &Run, steps: &[Step]) -> Option<(Vec<Waiter>, bool)> {
-    let request = |op: OpId| run.history.iter().find(|entry| entry.op == op);
     let Cycle { note, waits: cycle } = unbroken(run).find(|it| it.waits.len() <= MEMBERS_MAX)?;
-    let formatter = OperationFormatter::of(run);
     let mut waiters = Vec::new();
-    let name = |wait: &LockWait| TxnId::from(wait.op).to_string();
-    for (nth, wait) in cycle.iter().enumerate() {
-        let entry = request(wait.op)?;
-        let next = name(&cycle[(nth + 1) % cycle.len()]);
-        let badge = Badge::select(steps, &|step| step.operation == Some(wait.op)).first().copied();
-        let action = format!("{} requested {}", entry.client, formatter.format_request(entry));
-        let reason = if wait.is_held { "holds" } else { "requested earlier" };
-        waiters.push(Waiter {
-            name: name(wait),
-            title: format!("transaction {}", name(wait)),
-            since: note.at,
-            actions: vec![(badge, action)],
-            wait: (None, format!("waits for the lock of key {}, which {next} {reason}", wait.key)),
-            failure: None,
-        });
+    for (nth, LockWait { op, key, is_held }) in cycle.iter().enumerate() {
+        let next = TxnId::from(cycle[(nth + 1) % cycle.len()].op);
+        let reason = if *is_held { "holds" } else { "requested earlier" };
+        let wait = format!("waits for the lock of key {key}, which {next} {reason}");
+        waiters.push(waiter(run, steps, *op, note.at, (None, wait))?);
     }
     let is_told = waiters.iter().any(|waiter| waiter.actions[0].0.is_some());
     Some((waiters, is_told))
+}
+
+/// Returns the deadlock that violates `no_deadlock`, which can span several nodes.
+fn lasting_cycle(run: &Run, steps: &[Step]) -> Option<(Vec<Waiter>, bool)> {
+    let limit = run.finding("no_deadlock").deadline?.limit;
+    let cycle = first_deadlock(&mut lock_waits(&run.signals, simulated_until(run)), limit)?;
+    let mut waiters = Vec::new();
+    for wait in &cycle {
+        let node = run.catalog.node(wait.node);
+        let text =
+            format!("waits at {node} for the lock of key {}, behind {}", wait.key, wait.blocker);
+        let is_wait = |step: &Step| (step.at, step.node) == (wait.began.at, Some(wait.node));
+        let badge = Badge::select(steps, &is_wait).last().copied();
+        waiters.push(waiter(run, steps, wait.waiter.into(), wait.began.at, (badge, text))?);
+    }
+    (waiters.len() <= MEMBERS_MAX).then_some((waiters, true))
+}
+
+fn waiter(
+    run: &Run,
+    steps: &[Step],
+    op: OpId,
+    since: Time,
+    wait: (Option<Badge>, String),
+) -> Option<Waiter> {
+    let entry = run.history.iter().find(|entry| entry.op == op)?;
+    let badge = Badge::select(steps, &|step| step.operation == Some(op)).first().copied();
+    let request = OperationFormatter::of(run).format_request(entry);
+    let name = TxnId::from(op).to_string();
+    Some(Waiter {
+        title: format!("transaction {name}"),
+        name,
+        since,
+        actions: vec![(badge, format!("{} requested {request}", entry.client))],
+        wait,
+        failure: None,
+    })
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   p1  ▐ t0 ▬▬▬▬▬▬▬▬▬▬▬▬▌      thick: in doubt     thin below: its locks
-//!   p2  ▐ t0 ▬▬▬▬░░░▬▬▬▬▬▌      faded: the node was down
+//!   p2  ▐ t0 ▬▬▬▬░░░▬▬▬▬▬▌      faded: the node was down     ✕ at its end: a guess
 //! ```
 //!
 //! Non-overlapping transactions of one node share a row, which keeps the chart compact. The bars
@@ -20,15 +20,17 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
+    engine::events::custom::{DecodedValue, FactDecoder},
     report::{
         causality::spans::{TimeSpan, simulated_until},
         labels,
         picture::FONT_SIZE,
         prelude::*,
     },
+    vocabulary::patterns::Guessed,
 };
 use plotters::{
-    element::Text,
+    element::{Cross, Text},
     prelude::*,
     style::text_anchor::{HPos, Pos, VPos},
 };
@@ -37,7 +39,8 @@ use std::fmt::Write as _;
 /// Charts the time in doubt and the locks held.
 pub(super) fn in_doubt(run: &Run) -> Chart {
     let spans = RunSpans::of(run);
-    let mut rows = pack_rows(bars(&spans));
+    let guesses = guesses(run);
+    let mut rows = pack_rows(bars(&spans, &guesses));
     let omitted = rows.len().saturating_sub(ROWS_MAX);
     rows.truncate(ROWS_MAX);
     let mut title = chart_title(run, &spans);
@@ -47,14 +50,19 @@ pub(super) fn in_doubt(run: &Run) -> Chart {
     let height = 150 + rows.len().max(2) as u32 * ROW_HEIGHT;
     let description = "A bar per transaction and node: thick from its yes vote to the decision, \
                        thin while it holds locks, pale while the node is down.";
-    let is_used =
-        [true, !spans.locks.is_empty(), !spans.down.is_empty(), !spans.partitions.is_empty()];
+    let is_used = [
+        true,
+        !spans.locks.is_empty(),
+        !spans.down.is_empty(),
+        !spans.partitions.is_empty(),
+        !guesses.is_empty(),
+    ];
     let used =
         LEGEND.into_iter().zip(is_used).filter_map(|(entry, is_used)| is_used.then_some(entry));
     let legend: Vec<_> = used.collect();
     let frame = ChartFrame { title: &title, description, legend: &legend, height };
     let svg = frame.draw_run(run, |root| draw(root, run, &spans, &rows));
-    Chart { title, svg, csv: to_csv(run, &spans) }
+    Chart { title, svg, csv: to_csv(run, &spans, &guesses) }
 }
 
 const ROWS_MAX: usize = 60;
@@ -68,6 +76,19 @@ struct TransactionBar {
     txn: TxnId,
     doubt: Option<(Time, Option<Time>)>,
     lock: Option<(Time, Option<Time>)>,
+    guessed_at: Option<Time>,
+}
+
+/// The time of each heuristic decision.
+type Guesses = Table<(TxnId, NodeId), Time>;
+
+fn guesses(run: &Run) -> Guesses {
+    let stated = FactDecoder::all(&run.signals).filter(|value| !value.replayed);
+    let guess = |value: DecodedValue| {
+        let Guessed { txn } = value.said.decode()?;
+        Some(((txn, value.node), value.signal.at))
+    };
+    stated.filter_map(guess).collect()
 }
 
 impl TransactionBar {
@@ -82,9 +103,12 @@ impl TransactionBar {
     }
 }
 
-fn bars(spans: &RunSpans) -> Vec<TransactionBar> {
+fn bars(spans: &RunSpans, guesses: &Guesses) -> Vec<TransactionBar> {
     let mut bars: Table<(TxnId, NodeId), TransactionBar> = Table::new();
-    let bar = |node, txn| TransactionBar { node, txn, doubt: None, lock: None };
+    let bar = |node, txn| {
+        let guessed_at = guesses.get(&(txn, node)).copied();
+        TransactionBar { node, txn, doubt: None, lock: None, guessed_at }
+    };
     for doubt in &spans.in_doubt {
         let node = doubt.subject.node;
         let txn = doubt.subject.txn;
@@ -187,6 +211,10 @@ fn draw_bar(chart: &frame::PlotArea<'_, '_>, bar: &TransactionBar, top: f64, end
     if let Some(span) = bar.lock {
         rectangle(chart, x_extent(span), top - 0.86, top - 0.72, ACCENT.mix(0.6).filled());
     }
+    if let Some(at) = bar.guessed_at {
+        let cross = Cross::new((seconds(at).min(end), top - 0.36), 5, DANGER.stroke_width(2));
+        chart.plotting_area().draw(&cross).expect(frame::INFALLIBLE);
+    }
     let (since, until) = x_extent((bar.since(), Some(bar.until())));
     let left = chart.backend_coord(&(since, top - 0.14));
     let right = chart.backend_coord(&(until, top));
@@ -234,14 +262,15 @@ fn draw_node_name(
     root.draw(&Text::new(name, (114, y), style)).expect(frame::INFALLIBLE);
 }
 
-const LEGEND: [LegendEntry<'static>; 4] = [
+const LEGEND: [LegendEntry<'static>; 5] = [
     LegendEntry { name: "in doubt", colour: WARNING, shape: LegendSymbol::Canvas(0.28) },
     LegendEntry { name: "locks held", colour: ACCENT, shape: LegendSymbol::Canvas(0.6) },
     LegendEntry { name: "node down", colour: DANGER, shape: LegendSymbol::Canvas(0.08) },
     frame::PARTITION,
+    LegendEntry { name: "guess", colour: DANGER, shape: LegendSymbol::Cross },
 ];
 
-fn to_csv(run: &Run, spans: &RunSpans) -> String {
+fn to_csv(run: &Run, spans: &RunSpans, guesses: &Guesses) -> String {
     let mut csv = "node,txn,what,key,since_ns,until_ns,length_ns\n".to_owned();
     let end = simulated_until(run);
     let mut add = |node, txn: TxnId, kind, key: String, (since, until): (Time, Option<Time>)| {
@@ -258,6 +287,9 @@ fn to_csv(run: &Run, spans: &RunSpans) -> String {
     for lock in &spans.locks {
         let subject = lock.subject;
         add(subject.node, subject.txn, "lock", subject.key.to_string(), (lock.since, lock.until));
+    }
+    for (&(txn, node), &at) in guesses {
+        add(node, txn, "guess", String::new(), (at, Some(at)));
     }
     csv
 }

@@ -7,19 +7,20 @@
 //! ```
 //!
 //! A key is locked from the time a transaction stages a change until it is decided. A conflict is a
-//! No vote on another transaction that needs the key; lock waits are not shown. Rows are sorted by
-//! total lock time, hottest first.
+//! No vote on another transaction that needs the key. A thin bar lasts while a transaction waits for
+//! the key. Rows are sorted by total time locked and awaited, hottest first.
 //!
 //! Limits: the keys of a rejected transaction are known only for transfers, renames and single-key
 //! operations.
 
 use super::{
     Chart,
-    frame::{ACCENT, DANGER, LegendEntry, LegendSymbol, cell, seconds},
+    frame::{ACCENT, DANGER, LegendEntry, LegendSymbol, WARNING, cell, seconds},
     strips::{self, EventMarker, StateBar, Strip},
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
+    checkers::trackers::lock_waits::lock_waits,
     engine::events::{
         facts::{Fact, Vote},
         operations::Operation,
@@ -45,11 +46,17 @@ struct LockHistory {
     /// The transactions that were rejected because they needed the key while it was locked, with
     /// their times.
     conflicts: Vec<(Time, TxnId)>,
+    /// The waiter, start and end of each wait.
+    waits: Vec<(TxnId, Time, Time)>,
 }
 
 impl LockHistory {
     fn total_time(&self) -> Duration {
-        let spans = self.spans.iter().map(|(_, since, until)| until.saturating_since(*since));
+        let spans = self
+            .spans
+            .iter()
+            .chain(&self.waits)
+            .map(|(_, since, until)| until.saturating_since(*since));
         spans.fold(Duration::ZERO, |sum, span| sum + span)
     }
 }
@@ -60,21 +67,7 @@ type LocksByKey = Table<(NodeId, u32), LockHistory>;
 pub(super) fn locks(run: &Run) -> Option<Chart> {
     let locks = RunSpans::of(run).locks;
     let keys = locks_by_key(run, &locks);
-    let longest = locks.iter().max_by_key(|lock| lock.length(simulated_until(run)))?;
-    let KeyLock { txn, node, key } = longest.subject;
-    let total = locks.len();
-    let span = format_duration(longest.length(simulated_until(run)));
-    let conflicts: usize = keys.values().map(|history| history.conflicts.len()).sum();
-    let conflicts = match conflicts {
-        0 => "no lock conflicts".to_owned(),
-        conflicts => format!("{} hit a lock conflict", plural(conflicts as u64, "vote")),
-    };
-    let node = run.catalog.node(node);
-    let mut title = if longest.length(simulated_until(run)).is_zero() {
-        format!("No commit locks: every write was staged and committed at once (n = {total})")
-    } else {
-        format!("Locks: {txn} held key {key} of {node} for {span}; {conflicts} (n = {total})")
-    };
+    let mut title = wait_title(run, &keys).or_else(|| lock_title(run, &locks, &keys))?;
     let mut hot: Vec<(&(NodeId, u32), &LockHistory)> = keys.iter().collect();
     hot.order_by_key(|(lock_id, history)| (std::cmp::Reverse(history.total_time()), **lock_id));
     if hot.len() > ROWS_MAX {
@@ -86,12 +79,49 @@ pub(super) fn locks(run: &Run) -> Option<Chart> {
         hot.iter().map(|(lock_id, history)| row(run, **lock_id, history)).collect();
     let description = "A row per key: the darker a time window, the longer the key was locked in \
                        it. A cross is a no vote caused by a lock conflict.";
-    let legend = [
+    let mut legend = vec![
         LegendEntry { name: "locked", colour: ACCENT, shape: LegendSymbol::Canvas(0.8) },
         LegendEntry { name: "lock conflict", colour: DANGER, shape: LegendSymbol::Cross },
     ];
+    if keys.values().any(|history| !history.waits.is_empty()) {
+        legend.push(LegendEntry {
+            name: "awaited",
+            colour: WARNING,
+            shape: LegendSymbol::Canvas(0.9),
+        });
+    }
     let svg = strips::draw(run, &title, description, &legend, &rows);
     Some(Chart { title, svg, csv: to_csv(run, &keys) })
+}
+
+fn lock_title(run: &Run, locks: &[TimeSpan<KeyLock>], keys: &LocksByKey) -> Option<String> {
+    let longest = locks.iter().max_by_key(|lock| lock.length(simulated_until(run)))?;
+    let KeyLock { txn, node, key } = longest.subject;
+    let total = locks.len();
+    let length = longest.length(simulated_until(run));
+    if length.is_zero() {
+        return Some(format!(
+            "No commit locks: every write was staged and committed at once (n = {total})"
+        ));
+    }
+    let span = format_duration(length);
+    let conflicts: usize = keys.values().map(|history| history.conflicts.len()).sum();
+    let conflicts = match conflicts {
+        0 => "no lock conflicts".to_owned(),
+        conflicts => format!("{} hit a lock conflict", plural(conflicts as u64, "vote")),
+    };
+    let node = run.catalog.node(node);
+    Some(format!("Locks: {txn} held key {key} of {node} for {span}; {conflicts} (n = {total})"))
+}
+
+fn wait_title(run: &Run, keys: &LocksByKey) -> Option<String> {
+    let waits = keys.iter().flat_map(|(id, history)| history.waits.iter().map(move |it| (id, it)));
+    let total = plural(waits.clone().count() as u64, "wait");
+    let ((node, key), (txn, since, until)) =
+        waits.max_by_key(|(_, (_, since, until))| until.saturating_since(*since))?;
+    let node = run.catalog.node(*node);
+    let span = format_duration(until.saturating_since(*since));
+    Some(format!("Locks: {txn} waited {span} for key {key} of {node} (n = {total})"))
 }
 
 fn locks_by_key(run: &Run, locks: &[TimeSpan<KeyLock>]) -> LocksByKey {
@@ -100,6 +130,12 @@ fn locks_by_key(run: &Run, locks: &[TimeSpan<KeyLock>]) -> LocksByKey {
     for TimeSpan { subject: of, since, until } in locks {
         let history = keys.entry_or_default((of.node, of.key));
         history.spans.push((of.txn, *since, until.unwrap_or(end)));
+    }
+    for wait in lock_waits(&run.signals, end) {
+        let waits = &mut keys.entry_or_default((wait.node, wait.key)).waits;
+        // A wait behind several transactions has an edge for each, and they end in order.
+        waits.retain(|&(txn, since, _)| (txn, since) != (wait.waiter, wait.began.at));
+        waits.push((wait.waiter, wait.began.at, wait.until));
     }
     for (at, node, txn, requested) in no_votes(run) {
         for key in requested {
@@ -162,23 +198,34 @@ fn row(run: &Run, (node, key): (NodeId, u32), history: &LockHistory) -> Strip {
         colour: ACCENT,
         opacity: 0.12 + 0.75 * (nanos as f64 / width as f64).min(1.0),
     });
+    let waits = history.waits.iter().map(|(_, since, until)| StateBar {
+        span: (seconds(*since), seconds(*until)),
+        height: 0.25,
+        colour: WARNING,
+        opacity: 0.9,
+    });
     let marks = history.conflicts.iter().map(|(at, _)| EventMarker {
         at: seconds(*at),
         colour: DANGER,
         shape: LegendSymbol::Cross,
     });
     let name = format!("{} key {key}", run.catalog.node(node));
-    Strip { name, bars: bars.collect(), markers: marks.collect() }
+    Strip { name, bars: bars.chain(waits).collect(), markers: marks.collect() }
 }
 
 fn to_csv(run: &Run, keys: &LocksByKey) -> String {
     let mut csv = "node,key,what,txn,at_ns,until_ns\n".to_owned();
     for ((node, key), history) in keys {
         let node = cell(run.catalog.node(*node));
-        for (txn, since, until) in &history.spans {
-            let since = since.as_nanos();
-            let until = until.as_nanos();
-            _ = writeln!(csv, "{node},{key},held,{txn},{since},{until}");
+        for (what, spans) in [("held", &history.spans), ("waited", &history.waits)] {
+            for (txn, since, until) in spans {
+                _ = writeln!(
+                    csv,
+                    "{node},{key},{what},{txn},{},{}",
+                    since.as_nanos(),
+                    until.as_nanos()
+                );
+            }
         }
         for (at, txn) in &history.conflicts {
             _ = writeln!(csv, "{node},{key},met,{txn},{},", at.as_nanos());
@@ -200,7 +247,7 @@ mod tests {
         let at = Time::from_nanos;
         // From the middle of the second window to the end of the third.
         let spans = vec![(txn, at(width * 3 / 2), at(width * 3 - 1))];
-        let row = row(&run, (NodeId(1), 7), &LockHistory { spans, conflicts: Vec::new() });
+        let row = row(&run, (NodeId(1), 7), &LockHistory { spans, ..LockHistory::default() });
         let opacities: Vec<f64> = row.bars.iter().map(|bar| bar.opacity).collect();
         assert_eq!(opacities.len(), 2);
         assert!(

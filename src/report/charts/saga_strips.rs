@@ -4,6 +4,7 @@
 //!   saga 4   ▬●▬●▬▬▬●▬▬▌          ● a step took effect
 //!   saga 5     ▬●▬●▬░▲░▲░▌        ▲ a compensation took effect; shaded: compensating
 //!   saga 6       ▬✕▬●▬            ✕ a compensation arrived first, so the step will be rejected
+//!   saga 7        ▬●▬●░▲▲▲ ●      in red: refused compensations, and a step that they block
 //! ```
 //!
 //! Unlike the chart of saga counts, this shows which sagas compensated and from which step. Markers
@@ -13,7 +14,7 @@
 
 use super::{
     Chart,
-    frame::{DANGER, LegendEntry, LegendSymbol, MUTED, PRIMARY, WARNING, seconds},
+    frame::{ACCENT, DANGER, LegendEntry, LegendSymbol, MUTED, PRIMARY, WARNING, seconds},
     strips::{self, EventMarker, ROWS_MAX, StateBar, Strip},
 };
 use crate::{
@@ -33,6 +34,7 @@ impl StepEffect {
             Self::Did => "did",
             Self::Undid => "undid",
             Self::Barred => "barred",
+            Self::UndoRefused => "undo_refused",
         }
     }
 }
@@ -64,7 +66,7 @@ pub(super) fn saga_strips(run: &Run) -> Option<Chart> {
     let description = "A row per saga, from its start to its end. A circle is a completed step, \
                        a triangle its compensation, and a cross a compensation that arrived \
                        before its step.";
-    let legend = [
+    let mut legend = vec![
         LegendEntry {
             name: "running",
             colour: MUTED,
@@ -84,6 +86,11 @@ pub(super) fn saga_strips(run: &Run) -> Option<Chart> {
             shape: LegendSymbol::Cross,
         },
     ];
+    let is_drawn = |entry: &LegendEntry<'_>| {
+        let mut markers = rows.iter().flat_map(|row| &row.markers);
+        markers.any(|marker| (marker.colour, marker.shape) == (entry.colour, entry.shape))
+    };
+    legend.extend([ALTERNATIVE, REFUSED, BLOCKED].into_iter().filter(is_drawn));
     let svg = strips::draw(run, &title, description, &legend, &rows);
     Some(Chart { title, svg, csv: to_csv(&sagas) })
 }
@@ -114,6 +121,16 @@ fn chart_title(
     format!("Saga {id} {took} {span}, {steps}{compensations}; median {median}{stuck} (n = {total})")
 }
 
+const ALTERNATIVE: LegendEntry<'static> =
+    LegendEntry { name: "alternative step", colour: ACCENT, shape: LegendSymbol::Circle };
+const REFUSED: LegendEntry<'static> =
+    LegendEntry { name: "refused compensation", colour: DANGER, shape: LegendSymbol::Triangle };
+const BLOCKED: LegendEntry<'static> = LegendEntry {
+    name: "step whose compensation is blocked",
+    colour: DANGER,
+    shape: LegendSymbol::Circle,
+};
+
 /// Bar opacity for each saga state.
 const RUNNING_OPACITY: f64 = 0.3;
 const COMPENSATING_OPACITY: f64 = 0.4;
@@ -121,9 +138,7 @@ const STUCK_OPACITY: f64 = 0.3;
 
 fn row(id: u64, saga: &SagaTimeline, end: Time) -> Strip {
     let until = saga.ended.map_or(end, |(at, _)| at);
-    let first_compensation =
-        saga.deeds.iter().filter(|(.., action)| *action != StepEffect::Did).map(|(at, ..)| *at);
-    let first_compensation = first_compensation.min().filter(|at| *at < until);
+    let first_compensation = saga.undoing.filter(|at| *at < until);
     let bar = |since: Time, until: Time, height, colour, opacity| StateBar {
         span: (seconds(since), seconds(until)),
         height,
@@ -139,8 +154,14 @@ fn row(id: u64, saga: &SagaTimeline, end: Time) -> Strip {
         None => bars.push(bar(saga.began, end, 0.6, DANGER, STUCK_OPACITY)),
         Some((_, SagaOutcome::Done | SagaOutcome::Compensated | SagaOutcome::Partial)) => {}
     }
-    let marks = saga.deeds.iter().map(|(at, _, action)| {
+    let blocked = saga.blocked();
+    let marks = saga.deeds.iter().map(|(at, step, action)| {
         let (colour, shape) = match action {
+            StepEffect::Did if blocked.contains(step) => (BLOCKED.colour, BLOCKED.shape),
+            StepEffect::Did if saga.alternatives.contains(*step) => {
+                (ALTERNATIVE.colour, ALTERNATIVE.shape)
+            }
+            StepEffect::UndoRefused => (REFUSED.colour, REFUSED.shape),
             StepEffect::Did => (PRIMARY, LegendSymbol::Circle),
             StepEffect::Undid => (WARNING, LegendSymbol::Triangle),
             StepEffect::Barred => (DANGER, LegendSymbol::Cross),
@@ -178,9 +199,10 @@ mod tests {
         ];
         let mut saga = SagaTimeline {
             began: at(0),
-            undoing: None,
+            undoing: Some(at(30)),
             deeds,
             ended: Some((at(50), SagaOutcome::Compensated)),
+            ..SagaTimeline::default()
         };
         let spans = |saga: &SagaTimeline| -> Vec<(f64, f64)> {
             row(4, saga, at(100)).bars.iter().map(|bar| bar.span).collect()

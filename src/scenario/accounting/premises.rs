@@ -18,7 +18,7 @@ use crate::{
     base::order::CollectTree as _,
     checkers::{Premise, selection::ONLY},
     engine::{
-        api::guarantees::ScenarioInputs,
+        api::guarantees::{ScenarioInputs, UnreachableProperty},
         faults::{
             FaultAction, FaultClass, FaultCondition, FaultRule, Swarm, script::ScriptFallback,
         },
@@ -107,15 +107,23 @@ impl From<&Exemption> for NotApplicable {
 }
 
 impl Plan {
-    /// Returns the exemptions of all properties, in the scenario's order. A property may have
-    /// several, of which one suffices.
-    pub(crate) fn exemptions(&self) -> Vec<Exemption> {
+    fn unreachable_properties(&self) -> Vec<UnreachableProperty> {
         let has_faults = !self.setup.rules.is_empty();
         let requests = &self.setup.workload.asks();
         let restarted = &self.restarted_nodes();
-        let inputs = ScenarioInputs { has_faults, requests, restarted };
-        let unreachable = self.configured.unreachable_properties(&inputs);
+        self.configured.unreachable_properties(&ScenarioInputs { has_faults, requests, restarted })
+    }
 
+    /// Returns whether the protocol's settings keep every run from exercising a property.
+    #[allow(dead_code, reason = "for the integration tests")]
+    pub fn rules_out(&self, property: &str) -> bool {
+        self.unreachable_properties().iter().any(|it| it.is_certain && it.property == property)
+    }
+
+    /// Returns the exemptions of all properties, in the scenario's order. A property may have
+    /// several, of which one suffices.
+    pub(crate) fn exemptions(&self) -> Vec<Exemption> {
+        let unreachable = self.unreachable_properties();
         let mut all = Vec::new();
         for (check, checker) in self.checks.iter().zip(self.checkers()) {
             if check.gaps.inapplicable.is_some() {

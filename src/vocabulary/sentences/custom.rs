@@ -9,7 +9,7 @@
 //! A type's tag is the hash of its name, so another crate may reuse it. A value is described here
 //! only if its declared fields are those of the built-in type.
 
-use super::{REPLAYED, SHOP, describe_key};
+use super::{REPLAYED, SHOP, describe_key, describe_step};
 use crate::{
     base::fields::Fields,
     engine::{
@@ -141,8 +141,21 @@ pub(crate) fn view_value(shape: u16, value: i64) -> String {
 
 fn fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
     data_fact(catalog, value)
+        .or_else(|| saga_fact(catalog, value))
         .or_else(|| replication_fact(catalog, value))
         .or_else(|| system_fact(catalog, value))
+}
+
+fn saga_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
+    let of = |saga: u64, step: u16| format!("{} of saga {saga}", describe_step(catalog, step));
+    first_match! { catalog, value;
+        UndoRefused { saga, step } => format!("refused to compensate {}", of(saga, step)),
+        PlannedAlternative { saga, step } => format!("planned {} as an alternative", of(saga, step)),
+        MessageDropped { saga, step } => format!("dropped the reply to {}", of(saga, step)),
+        MessageParked { saga, step } => {
+            format!("parked the reply to {} for an operator", of(saga, step))
+        },
+    }
 }
 
 fn balance_change(cents: i64) -> String {
@@ -160,6 +173,16 @@ fn data_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
             format!("recorded that {txn} had read the version of key {key} that {writer} wrote")
         },
         Saw { key, txn, .. } => format!("recorded that {txn} had read the initial version of key {key}"),
+        WaitsFor { txn, key: Some(key), blockers } => {
+            let blockers: Vec<String> = blockers.iter().map(ToString::to_string).collect();
+            format!("made {txn} wait for the lock of {} behind {}", name(key), blockers.join(", "))
+        },
+        WaitsFor { txn, .. } => format!("ended the lock wait of {txn}"),
+        Guessed { txn } => format!("stopped waiting for the decision on {txn}, and guessed"),
+        UnknownBranch { txn } => format!("found no record of {txn}"),
+        Damaged { txn, participant } => {
+            format!("reported that {} may have ended {txn} differently", catalog.node(participant))
+        },
         Happened { stream, version, adds, .. } => {
             format!("appended version {version} to account {stream}: {}", balance_change(adds))
         },

@@ -50,6 +50,16 @@ const NESTED: &str = r#"[
     (name: "letter", service: Notification, after: ["fulfilment"]),
 ]"#;
 
+const ALTERNATIVES: &str = r#"[
+    (name: "order", service: Order),
+    (name: "inventory", service: Inventory, after: ["order"]),
+    (name: "payment", service: Payment, after: ["order"]),
+    (name: "shipping", service: Shipping, after: ["inventory", "payment"], kind: Pivot),
+    (name: "voucher", service: Payment, instead_of: "payment"),
+    (name: "invoice", service: Notification, instead_of: "voucher"),
+    (name: "supplier", service: Order, instead_of: "inventory"),
+]"#;
+
 const SHORT_CHOREOGRAPHY: &str = r#"[
     (name: "order"),
     (name: "payment", action: Charge, after: ["order"]),
@@ -64,6 +74,8 @@ const SUBSCRIPTIONS: &str = r#"[
 ]"#;
 
 const REFUSALS: &[&str] = &["", "", "", r#"Chance("10%")"#, r#"Always(["shipping"])"#];
+
+const UNDO_REFUSALS: &[&str] = &["", "", "", r#"Chance("30%")"#, r#"Always(["payment"])"#];
 
 /// Acknowledgement policies of the write-ahead log, weighted towards the durable ones.
 const ACKNOWLEDGE: &[&str] = &[
@@ -86,8 +98,18 @@ stages! {
         protocol: "TwoPhaseCommit",
         workload: r#"Transfers(clients: 3, rate: "RATE", accounts: 9, audits: "5%", until: "700ms")"#,
         patience: 2, span: 6, examples: &[
-            ("begin", &["", "", "", "", "ResourceManager(coordinator: Apart)", "ResourceManager(coordinator: CoLocated)"]),
+            ("begin", &["", "", "ResourceManager(coordinator: Apart)", "ResourceManager(coordinator: CoLocated)"]),
             ("refuse", &["", "", "", r#"Chance("10%")"#, r#"Always(["p1"])"#]),
+            ("enlist", &["", "All"]),
+            ("termination", &["", "", "", "Cooperative", "Cooperative", "Scan(AtBoot)", r#"Scan(Every("80ms"))"#]),
+            ("read_only_votes", &["", "Off"]),
+            ("work", &["", "First"]),
+            ("work_limit", &["", "", r#""100ms""#, r#""1s""#]),
+            ("conflict", &["", "", "", "Wait(Local)", "Wait(WaitDie)", "Wait(WaitDie)", r#"Wait(Global(every: "30ms"))"#]),
+            ("outcomes", &["", "", "Forgotten"]),
+            ("unknown", &["", "Resend", "Report"]),
+            ("in_doubt", &["", "", "", "", r#"Guess(after: "30ms", outcome: Abort)"#, r#"Guess(after: "30ms", outcome: Commit)"#]),
+            ("ids", &["", "Counter"]),
         ], faults: &[],
     };
     guarantees_of_relay_hold_in_random_configurations: Stage {
@@ -97,12 +119,21 @@ stages! {
     };
     guarantees_of_orchestrated_sagas_hold_in_random_configurations: Stage {
         protocol: "SagaOrchestration", workload: ORDERS,
-        patience: 2, span: 10, examples: &[("refuse", REFUSALS), ("steps", &["", "", "", KEPT, NESTED])], faults: &[],
+        patience: 2, span: 10, examples: &[
+            ("refuse", REFUSALS),
+            ("refuse_undo", UNDO_REFUSALS),
+            ("failed_undo", &["", "Park", "Continue"]),
+            ("steps", &["", "", "", KEPT, NESTED, ALTERNATIVES]),
+            ("store", &["", "", "", r#"(workers: 4, latency: "1ms")"#, r#"(workers: 3, keep_finished: "40ms")"#]),
+            ("unmatched", &["", "Redeliver(2)"]),
+        ], faults: &[],
     };
     guarantees_of_choreographed_sagas_hold_in_random_configurations: Stage {
         protocol: "SagaChoreography", workload: ORDERS,
         patience: 2, span: 10, examples: &[
             ("refuse", REFUSALS),
+            ("refuse_undo", UNDO_REFUSALS),
+            ("failed_undo", &["", "Park", "Continue"]),
             ("steps", &["", "", "", "", SHORT_CHOREOGRAPHY]),
             ("subscriptions", &["", "", "", "", "", "", "", "", "", SUBSCRIPTIONS]),
         ], faults: &[],

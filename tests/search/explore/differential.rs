@@ -32,7 +32,10 @@ use splitbrain::{
     protocols::{
         idempotency_key::{self, IdempotencyKey},
         quorum::{self, Quorum},
-        two_phase_commit::{Config, TwoPhaseCommit, settings::Presumption},
+        two_phase_commit::{
+            Config, TwoPhaseCommit,
+            settings::{Presumption, Settings},
+        },
         wal::{self, Wal},
     },
     scenario::{load::load, plan::Plan, registry::Registry},
@@ -225,7 +228,8 @@ fn assert_covers_simulated_states(presume: &str, presumption: Presumption) {
     let plan = plan(&format!("participants: 2, presume: {presume}"), ALL_FAULTS);
     let (model, explored) = explore(&plan, one_crash());
     assert!(explored.report.is_exhausted(), "{:?}", explored.report);
-    let config = Config { participants: 2, presume: presumption, ..Config::default() };
+    let config =
+        Config::from(Settings { participants: 2, presume: presumption, ..Settings::default() });
     let keys = visited_states::<TwoPhaseCommit>(&plan, &model, config, seeds);
     let missing = keys.iter().filter(|key| !explored.seen.contains(**key)).count();
     let share = keys.len() * 100 / explored.report.distinct as usize;
@@ -251,7 +255,11 @@ fn the_explorer_reaches_every_simulated_state_after_a_process_crash() {
     let plan = plan("participants: 2, presume: Abort", &faults);
     let (model, explored) = explore(&plan, one_crash());
     assert!(explored.report.is_exhausted(), "{:?}", explored.report);
-    let config = Config { participants: 2, presume: Presumption::Abort, ..Config::default() };
+    let config = Config::from(Settings {
+        participants: 2,
+        presume: Presumption::Abort,
+        ..Settings::default()
+    });
     let keys = visited_states::<TwoPhaseCommit>(&plan, &model, config, 1_000);
     assert_eq!(keys.iter().filter(|key| !explored.seen.contains(**key)).count(), 0);
 }

@@ -17,7 +17,11 @@ use crate::{
         prelude::*,
         support::evidence::{self, IndexedSignal, ensure},
     },
-    engine::events::facts::{SagaOutcome, StepKind},
+    engine::events::{
+        custom::CustomType,
+        facts::{SagaOutcome, StepKind},
+    },
+    vocabulary::patterns::{PlannedAlternative, UndoRefused},
 };
 
 type RecheckResult = Result<(), String>;
@@ -61,6 +65,19 @@ fn plan(signals: &[Signal], saga: u64, step: u16) -> (u32, StepKind) {
         _ => None,
     });
     plans.next_back().unwrap_or((0, StepKind::Compensable))
+}
+
+fn was_stated(signals: &[Signal], fact: &impl CustomType) -> bool {
+    let expected = fact.say();
+    FactDecoder::all(signals).any(|value| value.said == expected)
+}
+
+/// Returns a step together with those that it replaces and that replace it.
+fn with_alternatives(signals: &[Signal], saga: u64, step: u16) -> Vec<u16> {
+    let is_alternative = |step: u16| was_stated(signals, &PlannedAlternative { saga, step });
+    let replaced = (0..step).rev().take_while(|other| is_alternative(other + 1));
+    let replacing = (step..u16::MAX).map(|other| other + 1).take_while(|it| is_alternative(*it));
+    replaced.chain([step]).chain(replacing).collect()
 }
 
 fn depends_on(signals: &[Signal], saga: u64, step: u16, other: u16) -> bool {
@@ -108,6 +125,8 @@ pub(super) fn reverse_order(cited: &[IndexedSignal], signals: &[Signal]) -> Rech
             let before = &signals[..cited[1].0];
             ensure(depends_on(before, saga, dependent, dependency), "neither rests on the other")?;
             ensure(plan(before, saga, dependent).1 != StepKind::Kept, "the step is kept")?;
+            let refusal = UndoRefused { saga, step: dependent };
+            ensure(!was_stated(before, &refusal), "its compensation was refused")?;
             ensure(is_active(&surviving_facts(before), saga, dependent), "it was undone before")
         }
         [Fact::UndidStep(saga, dependency), Fact::UndidStep(of, dependent)] => {
@@ -259,7 +278,12 @@ fn matches_outcome(surviving: &[Fact], signals: &[Signal], saga: u64, end: SagaO
         let is_kept = plan(signals, saga, step).1 == StepKind::Kept;
         match end {
             SagaOutcome::Parked => true,
-            SagaOutcome::Done => active && !was_undone,
+            SagaOutcome::Done => match with_alternatives(signals, saga, step)[..] {
+                [_] => active && !was_undone,
+                ref group => {
+                    group.iter().filter(|it| is_active(surviving, saga, **it)).count() == 1
+                }
+            },
             SagaOutcome::Partial if is_kept => active || !was_undone,
             SagaOutcome::Compensated | SagaOutcome::Partial => !active,
         }

@@ -272,6 +272,15 @@ fn outcome_mismatch(
     let undone = state.undone(step);
     let is_kept = state.kind(step) == StepKind::Kept;
     match (end, active) {
+        (SagaOutcome::Done, _) if state.alternatives.group(step).len() > 1 => {
+            match (state.active_in_group(step).next(), active) {
+                (None, _) => Some(("is not in effect, and neither is an alternative", undone)),
+                (Some((first, _)), Some(done)) if first != step => {
+                    Some(("is in effect as well as the step that it replaces", Some(done)))
+                }
+                _ => None,
+            }
+        }
         (SagaOutcome::Done, _) if undone.is_some() => Some(("was compensated", undone)),
         (SagaOutcome::Done, None) => Some(("was not executed", None)),
         (SagaOutcome::Partial, None) if is_kept && undone.is_some() => {

@@ -111,11 +111,14 @@ impl SagaState {
         }
         self.late.retain(|late| *late != step);
         self.kept_dependents.retain(|(kept, ..)| *kept != step);
-        let Some(first) = self.first_undo() else { return };
+        let first = self.first_undo();
+        if first.is_none() && self.alternatives.is_empty() {
+            return;
+        }
         let is_undone = |dependency: &u16| {
             self.depends_on(step, *dependency)
                 && self.undone(*dependency).is_some()
-                && self.active(*dependency).is_none()
+                && self.active_in_group(*dependency).next().is_none()
         };
         let dependency = self.steps().into_iter().find(is_undone);
         let forward_violation = match (dependency, self.kind(step)) {
@@ -123,8 +126,9 @@ impl SagaState {
                 let before = self.undone(dependency).map(|undo| (dependency, undo));
                 Some(violation(ViolationKind::StepOnUndoneDependency, before))
             }
+            (None, _) if first.is_none() => return,
             (None, StepKind::Pivot | StepKind::Retriable) => {
-                Some(violation(ViolationKind::LateIrreversibleStep, Some(first)))
+                Some(violation(ViolationKind::LateIrreversibleStep, first))
             }
             (None, StepKind::Compensable | StepKind::Kept) => None,
         };
@@ -161,7 +165,8 @@ impl SagaState {
         if dependents.iter().all(|&other| self.done(other).is_none()) && dependency.is_none() {
             return;
         }
-        let active = dependents.iter().filter_map(|&other| Some((other, self.active(other)?)));
+        let undoable = dependents.iter().filter(|other| !self.was_undo_refused(**other));
+        let active = undoable.filter_map(|&other| Some((other, self.active(other)?)));
         let (kept, compensable): (Vec<_>, Vec<_>) =
             active.partition(|(other, _)| self.kind(*other) == StepKind::Kept);
         let before_dependent = compensable

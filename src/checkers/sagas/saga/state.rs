@@ -16,6 +16,7 @@ use crate::{
     base::order::Order as _,
     checkers::prelude::*,
     engine::events::facts::{SagaOutcome, StepKind},
+    vocabulary::saga_outline::Alternatives,
 };
 use smallvec::SmallVec;
 
@@ -34,6 +35,9 @@ pub(super) struct SagaState {
     /// Steps exempt from partial rollback (`Kept`) that were in effect when a step they depend on
     /// was compensated, as (step, dependency, compensation event).
     pub(super) kept_dependents: List<(u16, u16, Signal)>,
+    pub(super) alternatives: Alternatives,
+    /// A bitset of the steps whose compensation has been refused.
+    refused: u32,
 }
 
 #[derive(Clone, Copy)]
@@ -80,6 +84,10 @@ struct OutcomeRecord {
     survives: bool,
 }
 
+fn bit(step: u16) -> u32 {
+    1_u32.checked_shl(step.into()).unwrap_or(0)
+}
+
 // State updates.
 
 impl SagaState {
@@ -121,6 +129,10 @@ impl SagaState {
             }
             _ => {}
         }
+    }
+
+    pub(super) fn record_refusal(&mut self, step: u16) {
+        self.refused |= bit(step);
     }
 
     /// Restores a fact that a node replays after a restart.
@@ -178,6 +190,9 @@ impl SagaState {
         for (kept, dependency, _) in &self.kept_dependents {
             fold.words([u64::from(*kept), u64::from(*dependency)]);
         }
+        if self.refused != 0 || !self.alternatives.is_empty() {
+            fold.words([self.refused, self.alternatives.bits()].map(u64::from));
+        }
     }
 }
 
@@ -212,12 +227,22 @@ impl SagaState {
         (last.effect == EffectKind::Do).then_some(last.signal)
     }
 
-    /// Returns the saga's first compensation that no crash has lost.
+    pub(super) fn was_undo_refused(&self, step: u16) -> bool {
+        self.refused & bit(step) != 0
+    }
+
+    /// Iterates over the effects of a step and its alternatives that have not been undone.
+    pub(super) fn active_in_group(&self, step: u16) -> impl Iterator<Item = (u16, Signal)> {
+        self.alternatives.group(step).filter_map(|member| Some((member, self.active(member)?)))
+    }
+
+    /// Returns the first compensation that no crash has lost, and that turns the saga back.
     pub(super) fn first_undo(&self) -> Option<(u16, Signal)> {
-        let undo = self
-            .effects
-            .iter()
-            .find(|record| record.survives && record.effect == EffectKind::Undo)?;
+        let undo = self.effects.iter().find(|record| {
+            record.survives
+                && record.effect == EffectKind::Undo
+                && !self.alternatives.replaces(record.step)
+        })?;
         Some((undo.step, undo.signal))
     }
 
@@ -246,7 +271,6 @@ impl SagaState {
 
     /// Returns whether `step` depends on `other`, directly or transitively.
     pub(super) fn depends_on(&self, step: u16, other: u16) -> bool {
-        let bit = |step: u16| 1_u32.checked_shl(step.into()).unwrap_or(0);
         let after = |mask: u32, plan: &PlannedStep| mask | plan.after;
         let mut mask = self.plans.iter().filter(|plan| plan.step == step).fold(0, after);
         loop {

@@ -470,3 +470,38 @@ fn all_moves_are_added_up() {
         CheckCase::of("Saga").expect_verdict(BALANCE, &to_signals(&trace), "not_exercised");
     assert_eq!(result.note, "0 sagas, net balance change 7");
 }
+
+#[test]
+fn only_a_step_whose_compensation_was_refused_may_outlast_its_predecessor() {
+    let trace = |refused: u16| {
+        let refusal = custom(node_of_step(refused), &UndoRefused { saga: SAGA, step: refused });
+        [chain(&[did(0), did(1)]), refusal, vec![undid(0), ended(Parked)]].concat()
+    };
+    legal(REVERSE_ORDER, &trace(1));
+    illegal(REVERSE_ORDER, &trace(2));
+}
+
+/// Returns events that declare step 1 as the alternative to step 0 and a pivot after them, followed
+/// by `trace`.
+fn with_alternative(trace: &[SignalKind]) -> Vec<SignalKind> {
+    let plan = [planned(0, 0, Compensable), planned(1, 0, Compensable), planned(2, 0b011, Pivot)];
+    [&plan[..], &custom(C, &PlannedAlternative { saga: SAGA, step: 1 }), trace].concat()
+}
+
+#[test]
+fn a_completed_saga_has_exactly_one_of_a_step_and_its_alternative() {
+    let completed =
+        |effects: &[SignalKind]| with_alternative(&[effects, &[did(2), ended(Done)]].concat());
+    legal(TERMINATION, &completed(&[did(0)]));
+    legal(TERMINATION, &completed(&[did(1)]));
+    legal(TERMINATION, &completed(&[did(0), undid(0), did(1)]));
+    illegal(TERMINATION, &completed(&[did(0), did(1)]));
+    illegal(TERMINATION, &completed(&[did(0), undid(0)]));
+}
+
+#[test]
+fn a_saga_goes_on_after_a_compensation_only_with_an_alternative_in_effect() {
+    legal(FORWARD, &with_alternative(&[did(0), undid(0), did(1), did(2), ended(Done)]));
+    illegal(FORWARD, &with_alternative(&[did(0), undid(0), did(2)]));
+    illegal(FORWARD, &with_alternative(&[did(1), undid(1), did(2)]));
+}

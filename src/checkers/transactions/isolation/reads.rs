@@ -10,12 +10,20 @@
 //!
 //! Staged writes are checked separately, by value, because most protocols emit no reads.
 //!
-//! Limits: levels below `RepeatableRead` allow some of these cycles and are checked on writes only.
-//! Real-time order is ignored.
+//! Read committed allows a cycle with an anti-dependency, in which a reader precedes a writer.
+//! Snapshot isolation allows one with two in a row (Cerone & Gotsman 2018, Analysing Snapshot
+//! Isolation). A transaction that only reads may log nothing, so its acknowledgement counts as its
+//! commit.
+//!
+//! Limits: real-time order is ignored.
 
 use super::{KeyHistory, Level, StagedWrite, TxnLog};
 use crate::{
-    base::{ids::TxnId, order::Order as _, table::DenseMap},
+    base::{
+        ids::TxnId,
+        order::Order as _,
+        table::{DenseMap, Set},
+    },
     checkers::{
         prelude::*,
         support::{verdicts::Violation, wording::witness},
@@ -64,10 +72,18 @@ impl DependencyEdge {
 impl TxnLog {
     /// Returns a witness for the shortest cycle that `level` forbids, if any.
     pub(super) fn read_cycle(&self, keys: &[KeyHistory], level: Level) -> Option<Violation> {
-        if self.reads.is_empty() || level < Level::RepeatableRead {
+        if self.reads.is_empty() || level == Level::ReadUncommitted {
             return None;
         }
-        let cycle = shortest_cycle(&self.edges(keys))?;
+        let mut edges = self.edges(keys);
+        let cycle = match level {
+            Level::SnapshotIsolation => cycle_without_adjacent_anti_dependencies(&edges)?,
+            Level::ReadCommitted => {
+                edges.retain(|edge| edge.kind != DependencyKind::ReadWrite);
+                shortest_cycle(&edges)?
+            }
+            _ => shortest_cycle(&edges)?,
+        };
         let anti_dependencies =
             cycle.iter().filter(|edge| edge.kind == DependencyKind::ReadWrite).count();
         let name = ["G1c", "G-single", "G2-item"][anti_dependencies.min(2)];
@@ -82,14 +98,33 @@ impl TxnLog {
         Some((name, witness(format!("{name}: {}", descriptions.join("; ")), &cited)))
     }
 
+    /// Counts the committed reads of keys that only other transactions have changed.
+    pub(super) fn contended_reads(&self, keys: &[KeyHistory], level: Level) -> u64 {
+        if self.reads.is_empty() || level == Level::ReadUncommitted {
+            return 0;
+        }
+        let changed: Set<u32> =
+            keys.iter().filter(|key| key.applied > 0).map(|key| key.key).collect();
+        let own: Set<(TxnId, u32)> =
+            self.writes.iter().map(|write| (write.txn, write.key)).collect();
+        let is_contended = |&Saw { txn, key, .. }: &Saw| {
+            self.has_committed(txn) && changed.contains(&key) && !own.contains(&(txn, key))
+        };
+        self.reads.iter().filter(|read| is_contended(&read.saw)).count() as u64
+    }
+
+    fn has_committed(&self, txn: TxnId) -> bool {
+        self.committed.contains_key(&txn) || self.acked.contains_key(&txn)
+    }
+
     fn edges(&self, keys: &[KeyHistory]) -> List<DependencyEdge> {
-        let mut applied: Table<(NodeId, u32), &[StagedWrite]> = Table::new();
+        let mut applied: Table<(u32, NodeId), &[StagedWrite]> = Table::new();
         // Each applied write's node, key and transaction, and its index among those of the key.
         let mut positions: List<((NodeId, u32, TxnId), usize)> = List::new();
         let mut edges = List::new();
         for key in keys {
             let writes = &key.writes[..key.applied];
-            applied.insert((key.writes[0].node, key.key), writes);
+            applied.insert((key.key, key.writes[0].node), writes);
             for (index, write) in writes.iter().enumerate() {
                 positions.push(((write.node, write.key, write.txn), index));
             }
@@ -108,9 +143,12 @@ impl TxnLog {
         };
         for TxnRead { node, saw, signal } in &self.reads {
             let &Saw { key, txn, by } = saw;
-            let Some(writes) = applied.get(&(*node, key)) else { continue };
-            let writer = by.and_then(|by| last_write((*node, key, by)));
-            if !self.committed.contains_key(&txn) || by.is_some() != writer.is_some() {
+            // A coordinator reports the reads of keys that other nodes store.
+            let mut stores = applied.range((key, NodeId(0))..=(key, NodeId(u16::MAX)));
+            let own = stores.clone().find(|((_, store), _)| store == node);
+            let Some((&(_, store), writes)) = own.or_else(|| stores.next()) else { continue };
+            let writer = by.and_then(|by| last_write((store, key, by)));
+            if !self.has_committed(txn) || by.is_some() != writer.is_some() {
                 continue; // The value-based check reports reads of unapplied writes.
             }
             edges.extend(writer.map(|at| DependencyEdge {
@@ -132,6 +170,31 @@ impl TxnLog {
         edges.retain(|edge| edge.from != edge.to);
         edges
     }
+}
+
+/// Searches a graph with two vertices for each transaction. Anti-dependencies lead to the second
+/// one, and only the first has any of its own.
+fn cycle_without_adjacent_anti_dependencies(
+    edges: &[DependencyEdge],
+) -> Option<Vec<DependencyEdge>> {
+    let txns: Set<TxnId> = edges.iter().flat_map(|edge| [edge.from, edge.to]).collect();
+    let txns: Vec<TxnId> = txns.iter().copied().collect();
+    let vertex = |txn: TxnId, is_second: bool| {
+        TxnId(2 * txns.partition_point(|other| *other < txn) as u32 + u32::from(is_second))
+    };
+    let mut doubled = Vec::new();
+    for edge in edges {
+        let is_anti = edge.kind == DependencyKind::ReadWrite;
+        let to = vertex(edge.to, is_anti);
+        doubled.push(DependencyEdge { from: vertex(edge.from, false), to, ..*edge });
+        if !is_anti {
+            doubled.push(DependencyEdge { from: vertex(edge.from, true), to, ..*edge });
+        }
+    }
+    let txn = |vertex: TxnId| txns[vertex.0 as usize / 2];
+    let original =
+        |edge: DependencyEdge| DependencyEdge { from: txn(edge.from), to: txn(edge.to), ..edge };
+    Some(shortest_cycle(&doubled)?.into_iter().map(original).collect())
 }
 
 /// Returns the shortest cycle, if any.

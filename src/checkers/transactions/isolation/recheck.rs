@@ -50,6 +50,10 @@ pub(super) fn has_read_cycle(cited: &[usize], signals: &[Signal], level: Level) 
     let mut reads: Vec<(NodeId, Saw)> =
         decoded.filter_map(|value| Some((value.node, value.said.decode()?))).collect();
     let mut changes = ordered_writes(signals);
+    for (node, saw) in &mut reads {
+        let stores = changes.iter().map(|change| change.location).filter(|it| it.1 == saw.key);
+        *node = stores.min_by_key(|(store, _)| (store != node, *store)).map_or(*node, |it| it.0);
+    }
     changes.retain(|change| change.commit_order.is_some());
     let position = |location: (NodeId, u32), txn: TxnId| {
         let own = changes.iter().filter(|change| (change.location, change.txn) == (location, txn));
@@ -57,28 +61,40 @@ pub(super) fn has_read_cycle(cited: &[usize], signals: &[Signal], level: Level) 
     };
     let has_committed = |txn: TxnId| {
         let commit = Fact::Decided(txn, Decision::Commit);
-        signals
-            .iter()
-            .any(|signal| matches!(signal.what, SignalKind::Stated(_, fact) if fact == commit))
+        let is_commit =
+            |it: &Signal| matches!(it.what, SignalKind::Stated(_, fact) if fact == commit);
+        signals.iter().any(is_commit) || acked_at(txn, signals).is_some()
     };
     reads.retain(|(node, saw)| {
         let is_applied = |by| position((*node, saw.key), by).is_some();
         has_committed(saw.txn) && saw.by.is_none_or(is_applied)
     });
-    let precedes = |one: TxnId, other: TxnId| {
+    let depends = |one: TxnId, other: TxnId| {
         let read = reads.iter().any(|(_, saw)| saw.txn == other && saw.by == Some(one));
-        let missed = reads.iter().filter(|(_, saw)| saw.txn == one).any(|(node, saw)| {
-            let location = (*node, saw.key);
-            position(location, other) > saw.by.and_then(|by| position(location, by))
-        });
         let overwritten = changes.iter().filter(|change| change.txn == one).any(|change| {
             position(change.location, other).is_some_and(|later| later > change.commit_order)
         });
-        one != other && (read || missed || overwritten)
+        one != other && (read || overwritten)
+    };
+    let missed = |one: TxnId, other: TxnId| {
+        let mut own = reads.iter().filter(|(_, saw)| saw.txn == one && one != other);
+        own.any(|(node, saw)| {
+            let location = (*node, saw.key);
+            position(location, other) > saw.by.and_then(|by| position(location, by))
+        })
     };
     let changed = changes.iter().filter(|change| cited.contains(&change.index));
     let txns = changed.map(|change| change.txn).chain(reads.iter().map(|(_, saw)| saw.txn));
-    level >= Level::RepeatableRead && has_cycle(txns.collect(), precedes)
+    let txns: Vec<TxnId> = txns.collect();
+    let precedes = |one: TxnId, other: TxnId| match level {
+        Level::ReadUncommitted => false,
+        Level::ReadCommitted => depends(one, other),
+        Level::SnapshotIsolation => {
+            depends(one, other) || txns.iter().any(|&via| depends(one, via) && missed(via, other))
+        }
+        _ => depends(one, other) || missed(one, other),
+    };
+    has_cycle(txns.clone(), precedes)
 }
 
 fn ordered_writes(signals: &[Signal]) -> Vec<OrderedWrite> {

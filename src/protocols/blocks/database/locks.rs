@@ -20,7 +20,7 @@
 //! Based on Gray & Reuter (1993), *Transaction Processing*, chapter 8. Limits: there are no range
 //! or intention locks, and a transaction waits for one lock at a time.
 
-use crate::base::{ids::TxnId, table::Table};
+use crate::base::{cycle::cycle_through, ids::TxnId, table::Table};
 use serde::{Deserialize, Serialize};
 
 /// The mode of a row lock.
@@ -113,6 +113,27 @@ impl<R: Copy + Ord> Locks<R> {
         self.queues.get(&row)?.held_by(txn)
     }
 
+    /// Returns whether [`Self::acquire`] would grant a lock at once.
+    #[inline]
+    pub(crate) fn is_available(&self, txn: TxnId, row: R, mode: Mode) -> bool {
+        let Some(queue) = self.queues.get(&row) else { return true };
+        let mut earlier = queue.holders.iter().chain(&queue.waiting);
+        queue.held_by(txn).is_some_and(|held| held >= mode)
+            || !earlier.any(|request| request.conflicts_with(LockRequest { txn, mode }))
+    }
+
+    /// Iterates over the granted locks, by row.
+    pub(crate) fn holders(&self) -> impl Iterator<Item = (R, TxnId, Mode)> {
+        let of_row = |(&row, queue): (&R, &'_ LockQueue)| {
+            queue.holders.clone().into_iter().map(move |held| (row, held.txn, held.mode))
+        };
+        self.queues.iter().flat_map(of_row)
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
     /// Returns whether a transaction is waiting for a lock.
     pub fn waits(&self, txn: TxnId) -> bool {
         self.waiting_for.contains_key(&txn)
@@ -142,28 +163,7 @@ impl<R: Copy + Ord> Locks<R> {
 
     /// Returns a wait-for cycle that begins with `txn`.
     pub(crate) fn cycle(&self, txn: TxnId) -> Option<Vec<TxnId>> {
-        let mut seen = Vec::new();
-        let mut path = vec![txn];
-        self.find_cycle(txn, &mut seen, &mut path).then_some(path)
-    }
-
-    /// Searches for a path from `last` back to `path[0]`. On success, `path` holds the cycle.
-    fn find_cycle(&self, last: TxnId, seen: &mut Vec<TxnId>, path: &mut Vec<TxnId>) -> bool {
-        for next in self.blockers(last) {
-            if next == path[0] {
-                return true;
-            }
-            if seen.contains(&next) {
-                continue;
-            }
-            seen.push(next);
-            path.push(next);
-            if self.find_cycle(next, seen, path) {
-                return true;
-            }
-            path.pop();
-        }
-        false
+        cycle_through(txn, &|waiter| self.blockers(waiter))
     }
 }
 
