@@ -71,8 +71,8 @@ use ids::{Numbering, Xid, note_confusion};
 use presumption::{choose_presumption, decision_retention};
 use serde::{Deserialize, Serialize};
 use settings::{
-    COORDINATOR, ConflictPolicy, IdScheme, Initiator, OutcomeRetention, Presumption, ReadOnlyVotes,
-    RefusalRule, Settings, Termination,
+    COORDINATOR, ConflictPolicy, IdScheme, InDoubtPolicy, Initiator, OutcomeRetention, Presumption,
+    ReadOnlyVotes, RefusalRule, Settings, Termination,
 };
 use std::{fmt, ops::Not};
 use work_round::{Round, Statement, first_statement};
@@ -235,6 +235,9 @@ pub struct PreparedTxn {
     writes: Changes,
     #[serde(default, skip_serializing_if = "Not::not")]
     is_audit: bool,
+    /// If the participant may guess, those whose Yes a commit needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    writers: Option<NodeSet>,
 }
 
 /// A transfer's debit and credit, if this participant owns their accounts.
@@ -423,7 +426,8 @@ impl Protocol for TwoPhaseCommit {
     type Step = Step;
 
     fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
-        if !matches!(operation, Operation::Transfer { .. } | Operation::Audit) {
+        let is_transfer = matches!(operation, Operation::Transfer { from, to, .. } if from != to);
+        if !is_transfer && operation != Operation::Audit {
             return ctx.reply(op, Answer::NotDone);
         }
         let txn = self.transaction_of(op, ctx);
@@ -757,7 +761,8 @@ impl TwoPhaseCommit {
     /// Answers a duplicated `Prepare`, unless voting is over.
     fn repeat_vote(&self, coordinator: NodeId, txn: Xid, ctx: &mut Ctx<'_>) {
         let outcome = self.outcomes.get(&txn);
-        if outcome == Some(&Decision::Commit) {
+        // A participant that has guessed an abort has still voted Yes.
+        if outcome == Some(&Decision::Commit) || self.guesses.contains_key(&txn) {
             return;
         }
         if outcome.is_some() || self.declined.contains_key(&txn) {
@@ -769,8 +774,11 @@ impl TwoPhaseCommit {
     }
 
     fn prepare(&mut self, request: PrepareRequest, writes: Changes, ctx: &mut Ctx<'_>) {
-        let PrepareRequest { txn, presume, cohort, version, .. } = request;
-        let prepared = PreparedTxn { txn, presume, cohort, writes, is_audit: version.is_some() };
+        let PrepareRequest { txn, operation, presume, cohort, version } = request;
+        let config = ctx.config();
+        let is_audit = version.is_some();
+        let writers = (config.in_doubt != InDoubtPolicy::Wait).then(|| config.writers(operation));
+        let prepared = PreparedTxn { txn, presume, cohort, writes, is_audit, writers };
         self.apply(ctx.force(Step::ForcePromise, Record::Prepared(prepared)));
         if ctx.step(Step::HoldLocks) {
             self.lock(&prepared);
@@ -778,7 +786,6 @@ impl TwoPhaseCommit {
         } else {
             self.release_branch(txn, ctx);
         }
-        let config = ctx.config();
         if config.do_participants_ask() {
             ctx.set_timer(config.inquiry_interval, Timer::Inquire(txn));
         }

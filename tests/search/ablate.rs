@@ -52,8 +52,8 @@ fn the_ablation_table_of_two_phase_commit_matches_the_book() {
     assert_eq!(table.matches("### ").count(), 4, "{table}");
     assert_eq!(
         table.matches("not in this variant").count(),
-        5,
-        "ForceCollecting and ReportHeuristic are absent from two variants, and NewEpoch from one: {table}"
+        3,
+        "ForceCollecting is absent from two variants, and NewEpoch from one: {table}"
     );
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(TABLE);
     let table = format!("{HEADER}{table}");

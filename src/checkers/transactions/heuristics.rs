@@ -1,13 +1,15 @@
-//! Checks that the operator learns of every transaction that a guess has split, and of no other.
+//! Checks that the operator learns of every wrong guess, and gets no report without damage.
 //!
 //! ```text
-//!   guessed(t) ∧ decided(t, commit) ∧ decided(t, abort) ⇒ in the end: reported(t)
-//!   reported(t) ⇒ decided(t, commit) ∧ decided(t, abort)
+//!   outcome(t)  =  commit if a node that has not guessed decided so, and otherwise abort
+//!   guessed(t) ≠ outcome(t) ⇒ in the end: reported(t)
+//!   reported(t) ⇒ guessed(t) ≠ outcome(t), or two nodes decided differently without a guess
 //! ```
 //!
 //! Source: the X/Open XA specification 1991, section 2.3.3. A heuristic decision gives up
-//! agreement, so this is what remains to be promised. A report needs the participant and the
-//! coordinator, so none is missing while a node is down.
+//! agreement, so this is what remains to be promised. An abort often leaves no fact, so it is
+//! whatever did not commit. A report needs the participant and the coordinator, so none is missing
+//! while a node is down.
 
 use crate::{
     base::{
@@ -39,8 +41,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     name: "Heuristics",
     properties: &[PropertyInfo {
         name: REPORTED,
-        demands: "the coordinator reports each transaction that a participant's guess has left with \
-                  a mixed outcome, and no transaction whose outcome is not mixed",
+        demands: "the coordinator reports each transaction whose outcome a participant has guessed \
+                  wrongly, and none that all nodes have ended alike",
         exercised_by: "guesses in a run whose faults ended, reports, and decisions that reach a \
                        participant without a record of their transaction",
         source: "X/Open 1991, Distributed Transaction Processing: The XA Specification, section 2.3.3",
@@ -70,10 +72,35 @@ struct RunState {
 /// The first fact of each kind about a transaction.
 #[derive(Clone, Copy, Default)]
 struct TxnHistory {
+    /// The decisions that are no guesses.
     commit: Option<Signal>,
     abort: Option<Signal>,
-    guess: Option<Signal>,
+    guessed_commit: Option<Signal>,
+    guessed_abort: Option<Signal>,
+    /// A guess whose decision is its node's next fact.
+    announced: Option<Signal>,
     report: Option<Signal>,
+}
+
+impl TxnHistory {
+    fn on_decision(&mut self, decision: Decision, signal: &Signal) {
+        let guess = self.announced.take();
+        let first = match (decision, guess) {
+            (Decision::Commit, None) => &mut self.commit,
+            (Decision::Abort, None) => &mut self.abort,
+            (Decision::Commit, Some(_)) => &mut self.guessed_commit,
+            (Decision::Abort, Some(_)) => &mut self.guessed_abort,
+        };
+        first.get_or_insert(guess.unwrap_or(*signal));
+    }
+
+    const fn wrong_guess(&self) -> Option<Signal> {
+        if self.commit.is_some() { self.guessed_abort } else { self.guessed_commit }
+    }
+
+    const fn is_damaged(&self) -> bool {
+        self.wrong_guess().is_some() || self.commit.is_some() && self.abort.is_some()
+    }
 }
 
 impl Checker for Heuristics {
@@ -87,11 +114,8 @@ impl Checker for Heuristics {
         match signal.what {
             SignalKind::Crashed(node) if node.0 < 64 => down.insert(node),
             SignalKind::Booted(node) if node.0 < 64 => down.remove(node),
-            SignalKind::Stated(_, Fact::Decided(txn, Decision::Commit)) => {
-                txns.entry_or_default(txn).commit.get_or_insert(*signal);
-            }
-            SignalKind::Stated(_, Fact::Decided(txn, Decision::Abort)) => {
-                txns.entry_or_default(txn).abort.get_or_insert(*signal);
+            SignalKind::Stated(_, Fact::Decided(txn, decision)) => {
+                txns.entry_or_default(txn).on_decision(decision, signal);
             }
             _ => {}
         }
@@ -99,7 +123,7 @@ impl Checker for Heuristics {
             return;
         };
         if let Some(Guessed { txn }) = decoded.said.decode() {
-            txns.entry_or_default(txn).guess.get_or_insert(decoded.signal);
+            txns.entry_or_default(txn).announced = Some(decoded.signal);
         } else if let Some(Damaged { txn, .. }) = decoded.said.decode() {
             txns.entry_or_default(txn).report.get_or_insert(decoded.signal);
         } else if let Some(UnknownBranch { .. }) = decoded.said.decode() {
@@ -145,17 +169,22 @@ impl Checker for Heuristics {
         }
         let cited = resolve_citations(witness, signals)?;
         let is_cited = |signal: &Signal| cited.iter().any(|(_, other)| other == signal);
-        let is_mixed = |txn| {
-            let decisions = [Decision::Commit, Decision::Abort];
-            decisions.iter().all(|it| evidence::was_emitted(signals, Fact::Decided(txn, *it)))
-        };
+        let guesses = stated::<Guessed>(signals);
         let reports = stated::<Damaged>(signals);
         if let Some((_, report)) = reports.iter().find(|(signal, _)| is_cited(signal)) {
-            return ensure(!is_mixed(report.txn), "the outcome is mixed");
+            let decisions = decisions_on(report.txn, &guesses, signals);
+            let has_committed = decisions.contains(&(Decision::Commit, false));
+            let is_damage = |&(decision, is_guess): &(Decision, bool)| match decision {
+                Decision::Commit => is_guess && !has_committed,
+                Decision::Abort => has_committed,
+            };
+            return ensure(!decisions.iter().any(is_damage), "there is damage");
         }
-        let guesses = stated::<Guessed>(signals);
         let (_, guess) = guesses.iter().find(|(it, _)| is_cited(it)).ok_or("no guess is cited")?;
-        ensure(is_mixed(guess.txn), "the outcome is not mixed")?;
+        let decisions = decisions_on(guess.txn, &guesses, signals);
+        let has_committed = decisions.contains(&(Decision::Commit, false));
+        let wrong = if has_committed { Decision::Abort } else { Decision::Commit };
+        ensure(decisions.contains(&(wrong, true)), "no guess is wrong")?;
         ensure(evidence::faults_ended(signals), "faults were never over")?;
         let nodes = evidence::nodes(signals);
         ensure(nodes.iter().all(|node| evidence::is_up(signals, *node)), "a node is down")?;
@@ -166,20 +195,18 @@ impl Checker for Heuristics {
 impl Heuristics {
     /// Returns whether a transaction has a guess that had the time and the nodes to be reported.
     fn is_due(&self, txn: &TxnHistory) -> bool {
-        let latest = [txn.commit, txn.abort, txn.guess].into_iter().flatten().map(|it| it.at).max();
-        txn.guess.is_some()
-            && self.run.down.is_empty()
-            && latest.is_some_and(|latest| self.grace.is_due(latest))
+        let Some(guess) = txn.guessed_commit.or(txn.guessed_abort) else { return false };
+        let decided_at = txn.commit.map_or(guess.at, |commit| commit.at);
+        self.run.down.is_empty() && self.grace.is_due(guess.at.max(decided_at))
     }
 
     fn false_alarm(&self) -> Option<Violation> {
-        let unmixed =
-            self.run.txns.iter().filter(|(_, it)| it.commit.is_none() || it.abort.is_none());
+        let unmixed = self.run.txns.iter().filter(|(_, txn)| !txn.is_damaged());
         let alarms = unmixed.filter_map(|(txn, history)| Some((txn, history.report?)));
         let (txn, report) = alarms.min_by_key(|(_, report)| signal_order(report))?;
         let node = node_name(&self.catalog, &report);
         let message = format!(
-            "{node} reported a mixed outcome of {txn} at {}, but no node decided differently",
+            "{node} reported damage to {txn} at {}, but no node decided differently",
             report.at
         );
         Some(("false alarm", witness(message, &[report])))
@@ -188,16 +215,40 @@ impl Heuristics {
     fn missing_report(&self) -> Option<Violation> {
         let unreported =
             self.run.txns.iter().filter(|(_, it)| it.report.is_none() && self.is_due(it));
-        let mixed =
-            unreported.filter_map(|(txn, it)| Some((txn, [it.guess?, it.commit?, it.abort?])));
-        let (txn, cited) = mixed.min_by_key(|(_, [guess, ..])| signal_order(guess))?;
-        let [guesser, committer, aborter] = cited.map(|signal| node_name(&self.catalog, &signal));
-        let message = format!(
-            "{committer} committed {txn} and {aborter} aborted it, but the guess of {guesser} was \
-             never reported"
-        );
-        Some(("missing report", witness(message, &cited)))
+        let wrong = unreported.filter_map(|(txn, it)| Some((txn, it.wrong_guess()?, it.commit)));
+        let (txn, guess, commit) = wrong.min_by_key(|(_, guess, _)| signal_order(guess))?;
+        let guesser = node_name(&self.catalog, &guess);
+        let damage = match &commit {
+            Some(commit) => {
+                format!(
+                    "{} committed {txn} and {guesser} guessed an abort",
+                    node_name(&self.catalog, commit)
+                )
+            }
+            None => format!("{guesser} guessed a commit of {txn}, which was never decided"),
+        };
+        let cited: Vec<Signal> = commit.into_iter().chain([guess]).collect();
+        Some(("missing report", witness(damage + ", but the guess was never reported", &cited)))
     }
+}
+
+/// Returns the decisions on a transaction, each with whether it is the first after a guess.
+fn decisions_on(
+    txn: TxnId,
+    guesses: &[(Signal, Guessed)],
+    signals: &[Signal],
+) -> Vec<(Decision, bool)> {
+    let mut is_guess = false;
+    let mut decisions = Vec::new();
+    for signal in signals {
+        is_guess |= guesses.iter().any(|(first, guess)| first == signal && guess.txn == txn);
+        if let SignalKind::Stated(_, Fact::Decided(decided, decision)) = signal.what
+            && decided == txn
+        {
+            decisions.push((decision, std::mem::take(&mut is_guess)));
+        }
+    }
+    decisions
 }
 
 /// Returns the stated facts of one custom type, each with its first signal.
@@ -226,17 +277,22 @@ mod tests {
         let message = illegal(REPORTED, &[vec![commit(C, 1)], guessed_abort()].concat());
         assert_eq!(
             message,
-            "c committed t1 and p1 aborted it, but the guess of p1 was never reported"
+            "c committed t1 and p1 guessed an abort, but the guess was never reported"
         );
+    }
+
+    #[test]
+    fn a_guessed_commit_is_wrong_although_no_node_logs_the_abort() {
+        let guess = [custom(P1, &Guessed { txn: TxnId(1) }), vec![commit(P1, 1)]].concat();
+        illegal(REPORTED, &guess);
+        legal(REPORTED, &[guess.clone(), report()].concat());
+        legal(REPORTED, &[guess, vec![commit(C, 1)]].concat());
     }
 
     #[test]
     fn a_report_needs_a_mixed_outcome() {
         let message = illegal(REPORTED, &[vec![commit(C, 1), commit(P1, 1)], report()].concat());
-        assert_eq!(
-            message,
-            "c reported a mixed outcome of t1 at 2ms, but no node decided differently"
-        );
+        assert_eq!(message, "c reported damage to t1 at 2ms, but no node decided differently");
         legal(REPORTED, &[vec![commit(C, 1), abort(P1, 1)], report()].concat());
         legal(REPORTED, &custom(P1, &UnknownBranch { txn: TxnId(1) }));
     }

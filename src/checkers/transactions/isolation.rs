@@ -174,6 +174,21 @@ impl Checker for Isolation {
             }
         };
         let violation = violation.or_else(|| self.txn_log.read_cycle(&keys, level));
+        if violation.is_none()
+            && reads > 0
+            && let Some(txn) = self.txn_log.partial_commit()
+        {
+            let reason = format!(
+                "{txn} is applied only in part, so no read has a place in its order; see \
+                 atomic_commit.agreement"
+            );
+            return vec![CheckResult::new(
+                ISOLATION,
+                Verdict::Unknown(reason),
+                exercised,
+                String::new(),
+            )];
+        }
         let mut note = pluralize(overwrites, "write", "writes")
             + " that overwrote another transaction's write";
         if reads > 0 {
@@ -233,6 +248,14 @@ impl TxnLog {
             Some((Decision::Abort, _)) => None,
             None => self.committed.contains_key(&write.txn).then_some(usize::MAX),
         }
+    }
+
+    /// Returns a transaction that one node has committed and whose write another has aborted.
+    fn partial_commit(&self) -> Option<TxnId> {
+        let is_lost = |write: &&StagedWrite| {
+            self.committed.contains_key(&write.txn) && self.commit_position(write).is_none()
+        };
+        self.writes.iter().find(is_lost).map(|write| write.txn)
     }
 
     fn key_histories(&self) -> List<KeyHistory> {
@@ -380,6 +403,14 @@ mod tests {
             |writer| [&transfer[..], &saw(2, 0, Some(1)), &saw(2, 1, writer), &[ack(2)]].concat();
         assert_violates_from("SnapshotIsolation", &trace(None), "G-single");
         legal(ISOLATION, &trace(Some(1)));
+    }
+
+    #[test]
+    fn reads_beside_a_partly_applied_transaction_are_inconclusive() {
+        let halves =
+            [stages(P1, 1, 0, 100, 95), stages(P2, 1, 1, 100, 105), commit(P1, 1), abort(P2, 1)];
+        let trace = [&halves[..], &saw(2, 0, Some(1)), &saw(2, 1, None), &[ack(2)]].concat();
+        CheckCase::of("Isolation").expect_verdict(ISOLATION, &to_signals(&trace), "unknown");
     }
 
     #[test]

@@ -32,9 +32,13 @@ impl Orchestrator {
             }
         } else if !ctx.step(Step::EscalateFailedUndo) {
             self.on_undid(step_id, ctx);
-        } else if policy == FailedUndo::Continue && saga.course == Direction::Backward {
+        } else if policy == FailedUndo::Continue {
             saga.set_step_state(step_id.step, StepState::UndoRefused);
-            self.advance(saga, ctx);
+            match saga.course {
+                Direction::Backward => self.advance(saga, ctx),
+                // The step was to be replaced, and its alternative cannot run beside it.
+                Direction::Forward => _ = self.try_abort(saga, ctx),
+            }
         } else {
             self.park(saga, ctx);
         }

@@ -176,7 +176,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 why: "A retry of an order whose saga was deleted starts that saga again, which can \
                       end differently.",
                 shown: ViolationEvidence::By(&[
-                    "saga_orchestration/a_retry_restarts_a_deleted_saga@3",
+                    "saga_orchestration/a_retry_restarts_a_deleted_saga@1",
                 ]),
             },
         ),

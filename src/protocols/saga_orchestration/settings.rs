@@ -38,8 +38,8 @@ crate::settings! {
         pub saga_timeout: Option<Duration> = None,
         /// The default RPC settings for steps. A step times out when all its attempts have.
         pub call: rpc::Settings = default_call_settings(),
-        /// The RPC settings for compensations. If all attempts fail, the saga is suspended for an
-        /// operator.
+        /// The RPC settings for compensations. If no attempt is answered, the saga is suspended
+        /// for an operator. For a refusal, see `failed_undo`.
         pub compensation: rpc::Settings = rpc::Settings { attempts_max: u16::MAX, ..default_call_settings() },
         /// How long to wait before a call that must succeed is retried.
         pub pause: Duration = Duration::from_millis(20) => Bounds::LONGER_THAN_NOTHING,

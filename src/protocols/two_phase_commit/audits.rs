@@ -11,7 +11,8 @@
 use super::*;
 use crate::vocabulary::patterns::Saw;
 
-/// The number of accounts whose scan counts as one step of work.
+/// The number of accounts whose scan counts as one step of work. The steps grow with the square of
+/// the accounts, so that a run ends before the locks of one audit exhaust the memory.
 const ACCOUNTS_PER_STEP: u64 = 64;
 
 /// What an audit has read at one participant.
@@ -54,7 +55,7 @@ impl TwoPhaseCommit {
         let config = ctx.config();
         let named = config.audited.as_deref().unwrap_or_default();
         let count: u64 = named.iter().map(|range| u64::from(range.end() - range.start()) + 1).sum();
-        if !ctx.spend(count / ACCOUNTS_PER_STEP) {
+        if !ctx.spend((count / ACCOUNTS_PER_STEP).pow(2)) {
             return None;
         }
         let prepared = self.in_doubt.values().flat_map(PreparedTxn::changes);

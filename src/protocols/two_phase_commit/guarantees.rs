@@ -99,13 +99,29 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
+            |config| {
+                config.ids == IdScheme::Counter
+                    && matches!(config.conflict, ConflictPolicy::Wait(_))
+            },
+            Exception {
+                breaks: &["no_deadlock"],
+                settings: "ids: Counter, conflict: Wait(…)",
+                faults: &["Wipe", "Lies", FAILED_SYNC_READ_AS_NEW],
+                why: "A coordinator that has lost its epoch gives a retry a lower id than its first \
+                      attempt, whose locks the retry then waits for.",
+                shown: ViolationEvidence::By(&["two_phase_commit/a_retry_waits_for_itself@1"]),
+            },
+        ),
+        (
             |config| config.in_doubt != InDoubtPolicy::Wait,
             Exception {
                 breaks: &[
                     "atomic_commit.agreement",
+                    "atomic_commit.stability",
                     "atomic_commit.validity",
                     "durability",
                     "conservation",
+                    "isolation",
                 ],
                 settings: "in_doubt: Guess(…)",
                 faults: &[],
@@ -113,6 +129,8 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 shown: ViolationEvidence::By(&[
                     "two_phase_commit/a_wrong_guess@1",
                     "two_phase_commit/guesses_under_load@1",
+                    "two_phase_commit/guesses_under_load@13",
+                    "two_phase_commit/a_guess_reverses_an_unsynced_commit@1",
                 ]),
             },
         ),
@@ -185,6 +203,20 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 shown: ViolationEvidence::By(&[
                     "two_phase_commit/a_scan_at_boot_misses_a_participant@1",
                 ]),
+            },
+        ),
+        (
+            |config| {
+                config.in_doubt != InDoubtPolicy::Wait
+                    && config.outcomes == OutcomeRetention::Forgotten
+            },
+            Exception {
+                breaks: &["heuristics.reported"],
+                settings: "in_doubt: Guess(…), outcomes: Forgotten",
+                faults: &["Duplicate", "duplication", "replay"],
+                why: "A participant guesses about a transaction that it has prepared again, and the \
+                      coordinator, which has forgotten that, judges the guess by its presumption.",
+                shown: ViolationEvidence::By(&["two_phase_commit/a_replayed_prepare_is_guessed@1"]),
             },
         ),
     ],

@@ -15,7 +15,7 @@
 //!
 //! Based on the X/Open XA specification (1991), section 2.3.3, and its `xa_forget`.
 
-use super::{settings::InDoubtPolicy, *};
+use super::*;
 use crate::vocabulary::patterns::{Damaged, Guessed};
 
 /// A participant's heuristic decision.
@@ -24,6 +24,7 @@ pub struct Guess {
     pub(super) txn: Xid,
     pub(super) outcome: Decision,
     pub(super) presume: Presume,
+    writers: NodeSet,
 }
 
 /// The coordinator's record of a guess.
@@ -54,8 +55,11 @@ impl TwoPhaseCommit {
         let InDoubtPolicy::Guess { outcome, .. } = ctx.config().in_doubt else {
             unreachable!("only a participant that may guess sets this timer");
         };
-        let Some(&PreparedTxn { txn, presume, .. }) = self.in_doubt.get(&txn) else { return };
-        let guess = Guess { txn, outcome: outcome.into(), presume };
+        let Some(&PreparedTxn { txn, presume, writers, .. }) = self.in_doubt.get(&txn) else {
+            return;
+        };
+        let writers = writers.expect("a participant that may guess stores the writers");
+        let guess = Guess { txn, outcome: outcome.into(), presume, writers };
         ctx.cancel_timer(Timer::Inquire(txn));
         let must_report = ctx.step(Step::ReportHeuristic);
         self.apply(ctx.write_synced(Record::Guessed { guess, must_report }));
@@ -97,7 +101,10 @@ impl Guess {
         let txn = self.txn.request();
         facts.emit_custom(&Guessed { txn });
         facts.emit(Fact::Decided(txn, self.outcome));
-        facts.emit(Fact::TimedOut(txn));
+        facts.emit(match self.outcome {
+            Decision::Commit => Fact::RestsOn(txn, self.writers),
+            Decision::Abort => Fact::TimedOut(txn),
+        });
     }
 }
 
@@ -105,8 +112,6 @@ impl GuessReport {
     pub(super) fn emit_facts(&self, facts: &mut Facts) {
         if self.decision != self.guess.outcome {
             let txn = self.guess.txn.request();
-            // The decision may be only presumed, and then no other record has it.
-            facts.emit(Fact::Decided(txn, self.decision));
             facts.emit_custom(&Damaged { txn, participant: self.participant });
         }
     }

@@ -298,11 +298,17 @@ impl Settings {
 
     pub(super) fn cohort(&self, operation: Operation) -> NodeSet {
         match operation {
-            Operation::Transfer { from, to, .. } if self.enlist == Enlistment::Owners => {
-                NodeSet::of(self.owner(from)).with(self.owner(to))
+            Operation::Transfer { .. } if self.enlist == Enlistment::Owners => {
+                self.writers(operation)
             }
             _ => self.all_participants(),
         }
+    }
+
+    /// Returns the participants whose accounts an operation changes.
+    pub(super) fn writers(&self, operation: Operation) -> NodeSet {
+        let Operation::Transfer { from, to, .. } = operation else { return NodeSet::EMPTY };
+        NodeSet::of(self.owner(from)).with(self.owner(to))
     }
 
     pub(super) fn all_participants(&self) -> NodeSet {

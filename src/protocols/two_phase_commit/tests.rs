@@ -27,7 +27,14 @@ fn prepare_request(presume: Presume) -> PrepareRequest {
 fn prepared_txn(presume: Presume) -> PreparedTxn {
     let change = Change { account: 0, before: 100, after: 95 };
     let PrepareRequest { txn, cohort, .. } = prepare_request(presume);
-    PreparedTxn { txn, presume, cohort, writes: [Some(change), None], is_audit: false }
+    PreparedTxn {
+        txn,
+        presume,
+        cohort,
+        writes: [Some(change), None],
+        is_audit: false,
+        writers: None,
+    }
 }
 
 /// Returns the effects without timer operations and trace annotations.
