@@ -31,12 +31,12 @@
 //! (1995) for the register and write-back; and Lynch & Shvartsman (1997) for multiple writers.
 //! Coordinator state is volatile, so a crash leaves its operations partially applied.
 //!
-//! Limits: a delete writes 0 as a tombstone, which expires after `tombstone_life`. Membership is
-//! fixed. With version vectors, the coordinator stores each client's causal context (in Dynamo the
-//! client carries it), and a read returns only one sibling. Anti-entropy compares tag lists, not
-//! Merkle trees.
+//! Limits: a delete writes 0 as a tombstone. The set of nodes is fixed. With version vectors, the
+//! coordinator stores each client's causal context (in Dynamo the client carries it), and a read
+//! returns only one sibling. Anti-entropy compares tag lists, not Merkle trees.
 //!
-//! Repair is in `quorum/repair.rs`.
+//! The folder `quorum` has the other mechanisms: `counting` of replies, `repair`, the `refill` of a
+//! lost disk, `moves` of keys, and the `purge` of tombstones.
 
 use crate::{
     base::{debug_text::debug_text, ids::ClientId, settings::Described as _, table::DenseMap},
@@ -44,16 +44,23 @@ use crate::{
         api::{
             card::{Card, CardContext},
             context,
-            protocol::{FaultTolerance, LivenessQuorum, Protocol},
+            protocol::{FaultTolerance, LivenessQuorum, Protocol, Step as _},
         },
-        events::facts::Placement,
+        events::{
+            custom::{CustomType as _, CustomTypeInfo},
+            facts::{MovedKeys, Placement},
+        },
     },
     protocols::prelude::*,
     vocabulary::events,
 };
+use moves::{Ring, awaited_target};
+use purge::{Purging, Round, schedule_purge};
+use refill::{RefillId, Refilling};
 use repair::{schedule_anti_entropy, schedule_handoff};
 use serde::{Deserialize, Serialize};
 use settings::{Handoff, Interval, Order, QuorumKind, ReadRepair, ReplicaSelection};
+use std::ops::Not;
 use versions::{SiblingPolicy, Tag, Version, VersionVector, Versions};
 
 pub use settings::Config;
@@ -64,8 +71,15 @@ mod captions;
 mod card;
 mod guarantees;
 
+mod counting;
+pub mod moves;
+pub mod purge;
+pub mod refill;
 mod repair;
 pub mod versions;
+
+/// How often a refill, a move or a purge repeats its requests.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The messages for reads, writes and background repair.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +102,20 @@ pub enum Message {
     Tags(Vec<(u32, Vec<Tag>)>),
     /// The sender's versions of the keys that differ.
     Rows(Vec<(u32, Versions)>),
+    /// Requests a copy of the keys that the sender should store.
+    Fetch(RefillId),
+    /// The response to `Fetch`.
+    Copied(RefillId, Vec<(u32, Versions)>),
+    /// Announces a stage of a move.
+    Announce(Ring),
+    /// The response to `Announce`: the ring that the sender has on disk.
+    Adopted(Ring),
+    /// Asks whether a key's tombstone may be purged.
+    Probe(u32, Round, Versions),
+    /// The positive response to `Probe`.
+    Confirmed(u32, Round, Vec<Tag>),
+    /// Tells a home to purge the tombstone with these tags.
+    Purge(u32, Vec<Tag>),
 }
 
 debug_text!(Message {
@@ -99,6 +127,13 @@ debug_text!(Message {
     Self::Taken(key, versions) => "Taken(key {key:?}, {versions:?})";
     Self::Tags(tags) => "Tags({})", keyed(tags);
     Self::Rows(rows) => "Rows({})", keyed(rows);
+    Self::Fetch(id) => "Fetch({id:?})";
+    Self::Copied(id, rows) => "Copied({id:?}, {})", keyed(rows);
+    Self::Announce(ring) => "Announce({ring:?})";
+    Self::Adopted(ring) => "Adopted({ring:?})";
+    Self::Probe(key, round, versions) => "Probe(key {key:?}, {round:?}, {versions:?})";
+    Self::Confirmed(key, round, tags) => "Confirmed(key {key:?}, {round:?}, {tags:?})";
+    Self::Purge(key, tags) => "Purge(key {key:?}, {tags:?})";
 });
 
 /// A request to store versions of a key.
@@ -125,12 +160,24 @@ pub enum Record {
     Hinted(NodeId, u32, Versions),
     /// A hint was handed off and can be dropped.
     HandedOver(NodeId, u32),
+    /// A new disk has received its copies.
+    Refilled,
+    /// The node uses this ring.
+    Adopted(Ring),
+    /// The target has finished the move from the first node to the second, and uses this ring.
+    Moved(Ring, NodeId, NodeId),
+    /// The tombstone of a key was purged.
+    Purged(u32),
 }
 
 debug_text!(Record {
     Self::Kept(key, versions) => "Kept(key {key:?}, {versions:?})";
     Self::Hinted(home, key, versions) => "Hinted(for {home:?}, key {key:?}, {versions:?})";
     Self::HandedOver(home, key) => "HandedOver(to {home:?}, key {key:?})";
+    Self::Refilled => "Refilled";
+    Self::Adopted(ring) => "Adopted({ring:?})";
+    Self::Moved(ring, from, to) => "Moved({ring:?}, from {from:?}, to {to:?})";
+    Self::Purged(key) => "Purged(key {key:?})";
 });
 
 /// The timers of coordinators and replicas.
@@ -148,6 +195,12 @@ pub enum Timer {
     /// Starts a round of anti-entropy.
     #[doc(alias = "anti-entropy")]
     Compare,
+    /// Asks for the copies that a refill lacks.
+    Fetch,
+    /// Begins the move with this index, or repeats its announcement.
+    Move(u16),
+    /// Starts a round of probes for tombstones.
+    Probe,
 }
 
 crate::steps! {
@@ -184,10 +237,34 @@ crate::steps! {
         ForceNumber => "replicas_keep",
         /// Concurrent versions are kept as siblings.
         KeepSiblings => "replicas_keep",
+        /// A coordinator counts the replicas that have replied, and not their messages.
+        CountDistinct => "linearizable",
+        /// A wiped replica, or the target of a move, answers no reads until its copy has ended.
+        RefillBeforeServing => "linearizable",
+        /// A wiped replica waits for `deadline` before it copies. Otherwise an acknowledgement from
+        /// its lost disk could complete a write that the copy has missed.
+        OutwaitAcks => "linearizable",
+        /// During a move, a write also waits for the move's target.
+        WriteToPending => "linearizable",
+        /// A tombstone is purged only when no fallback has an older hint for its key.
+        DrainHints => "stays_deleted",
+        /// With version vectors, a replica takes a new writer id after a purge or a wipe, because
+        /// its counters start again.
+        NewWriter => "replicas_keep",
     }
 }
 
 type Ctx<'a> = context::Ctx<'a, Quorum>;
+
+/// Returns whether the scenario omits a step. Unlike [`Ctx::step`], it leaves no mark in a run that
+/// takes the step, so the hashes of such runs do not depend on it.
+fn is_omitted(step: Step, ctx: &mut Ctx<'_>) -> bool {
+    ctx.is_ablated(step.index() as u16) && !ctx.step(step)
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
 
 /// One node: replica, coordinator, or both.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -199,6 +276,23 @@ pub struct Quorum {
     queries: DenseMap<OpId, QueryPhase>,
     stores: DenseMap<OpId, StorePhase>,
     client_contexts: Table<(ClientId, u32), VersionVector>,
+
+    // The state of the other files, which is not serialized while it is unused. Replayed:
+    #[serde(skip_serializing_if = "Not::not")]
+    is_refilled: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    ring: Ring,
+    /// The number of purges, which is part of the writer id.
+    #[serde(skip_serializing_if = "is_default")]
+    epoch: u16,
+    // Lost in a crash:
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refill: Option<Refilling>,
+    /// The nodes that are known to have adopted `ring`.
+    #[serde(skip_serializing_if = "is_default")]
+    informed: NodeSet,
+    #[serde(skip_serializing_if = "Table::is_empty")]
+    purges: Table<u32, Purging>,
 }
 
 /// An operation that is collecting versions from a read quorum.
@@ -210,6 +304,8 @@ struct QueryPhase {
     contacted: NodeSet,
     responses: List<(NodeId, Versions)>,
     has_replied: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expiry: Option<Duration>,
 }
 
 /// An operation that is collecting acknowledgements from a write quorum.
@@ -228,6 +324,14 @@ struct StorePhase {
     /// The response to send once the quorum is reached. `None` after it has been sent.
     reply: Option<Answer>,
     context: VersionVector,
+    /// The target of a move, which must acknowledge in addition to the quorum.
+    #[serde(skip_serializing_if = "is_default")]
+    pending: NodeSet,
+    /// The number of acknowledgements that were counted again, without `CountDistinct`.
+    #[serde(skip_serializing_if = "is_default")]
+    repeated_acks: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expiry: Option<Duration>,
 }
 
 impl Protocol for Quorum {
@@ -236,6 +340,7 @@ impl Protocol for Quorum {
         "leaderless replication with read and write quorums (Dynamo, ABD)";
     const UNDERSTANDS: &'static [RequestKind] =
         &[RequestKind::Read, RequestKind::Write, RequestKind::Delete];
+    const WORDS: &'static [&'static CustomTypeInfo] = &[MovedKeys::INFO];
     const EXAMPLE_WORKLOAD: &'static str =
         r#"Registers(clients: 2, rate: "20/s", keys: 2, until: "2s")"#;
     const EXAMPLE_CHECKS: &'static str = "Linearizable, Progress";
@@ -260,8 +365,13 @@ impl Protocol for Quorum {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
+        if self.ignores(&message, ctx) {
+            return;
+        }
         match message {
-            Message::Query(op, key) => ctx.send(from, Message::State(op, self.local_versions(key))),
+            Message::Query(op, key) => {
+                ctx.send(from, Message::State(op, self.local_versions(key, ctx)));
+            }
             Message::State(op, versions) => self.on_state(from, op, versions, ctx),
             Message::Store(request) => self.on_store(from, request, ctx),
             Message::Stored(op, home) => self.on_stored(from, op, home, ctx),
@@ -269,6 +379,13 @@ impl Protocol for Quorum {
             Message::Taken(key, versions) => self.on_hint_ack(from, key, &versions, ctx),
             Message::Tags(rows) => self.on_tags(from, &rows, ctx),
             Message::Rows(rows) => self.on_rows(from, rows, ctx),
+            Message::Fetch(id) => self.on_fetch(from, id, ctx),
+            Message::Copied(id, rows) => self.on_copied(from, id, &rows, ctx),
+            Message::Announce(ring) => self.on_announce(from, ring, ctx),
+            Message::Adopted(ring) => self.on_adopted(from, ring, ctx),
+            Message::Probe(key, round, versions) => self.on_probe(from, key, round, &versions, ctx),
+            Message::Confirmed(key, round, tags) => self.on_confirmed(from, key, round, &tags),
+            Message::Purge(key, tags) => self.on_purge(key, &tags, ctx),
         }
     }
 
@@ -279,6 +396,9 @@ impl Protocol for Quorum {
             Timer::Deadline(op) => self.give_up(op, ctx),
             Timer::HandOver => self.hand_off_hints(ctx),
             Timer::Compare => self.start_anti_entropy(ctx),
+            Timer::Fetch => self.fetch(ctx),
+            Timer::Move(index) => self.drive_move(index, ctx),
+            Timer::Probe => self.probe_tombstones(ctx),
         }
     }
 
@@ -289,16 +409,25 @@ impl Protocol for Quorum {
             Record::Kept(key, versions) => _ = self.data.insert(key, versions),
             Record::Hinted(home, key, versions) => _ = self.hints.insert((home, key), versions),
             Record::HandedOver(home, key) => _ = self.hints.remove(&(home, key)),
+            Record::Refilled => self.is_refilled = true,
+            Record::Adopted(ring) | Record::Moved(ring, ..) => self.ring = ring,
+            Record::Purged(key) => {
+                self.data.remove(&key);
+                self.epoch = self.epoch % u16::MAX + 1;
+            }
         }
     }
 
-    /// Restarts hinted handoff and anti-entropy.
+    /// Restarts the background work.
     fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
         if !self.hints.is_empty() {
             schedule_handoff(ctx);
         }
         if ctx.me().0 < ctx.config().replicas() {
             schedule_anti_entropy(ctx);
+            schedule_purge(ctx);
+            self.schedule_moves(ctx);
+            self.refill_new_disk(ctx);
         }
     }
 
@@ -308,9 +437,13 @@ impl Protocol for Quorum {
 
     fn declarations(config: &Config) -> Declarations {
         let placement = Placement { nodes: config.replicas(), copies: config.n };
+        let has_writers = u64::from(config.order() == Order::VersionVectors);
         Declarations {
             caption: Some(captions::caption),
             symptoms: guarantees::SYMPTOMS,
+            unmarked_steps: 1 << Step::CountDistinct.index()
+                | has_writers << Step::NewWriter.index(),
+            unused_types: if config.moves.is_empty() { vec![MovedKeys::INFO] } else { Vec::new() },
             ..crate::vocabulary::declare(events::REGISTERS).with_placement(placement)
         }
     }
@@ -340,8 +473,10 @@ impl Protocol for Quorum {
     }
 
     fn facts(record: &Record, facts: &mut Facts) {
-        if let Record::Kept(key, versions) = record {
-            versions.state(*key, facts);
+        match record {
+            Record::Kept(key, versions) => versions.state(*key, facts),
+            &Record::Moved(_, from, to) => facts.emit_custom(&MovedKeys { from, to }),
+            _ => {}
         }
     }
 
@@ -349,8 +484,17 @@ impl Protocol for Quorum {
         match message {
             Message::Query(op, _) | Message::State(op, _) | Message::Stored(op, _) => (*op).into(),
             Message::Store(request) => request.op.into(),
-            Message::Hint(key, _) | Message::Taken(key, _) => Topic(u64::from(*key) << 32),
-            Message::Tags(_) | Message::Rows(_) => Topic::NONE,
+            Message::Hint(key, _)
+            | Message::Taken(key, _)
+            | Message::Probe(key, ..)
+            | Message::Confirmed(key, ..)
+            | Message::Purge(key, _) => Topic(u64::from(*key) << 32),
+            Message::Tags(_)
+            | Message::Rows(_)
+            | Message::Fetch(_)
+            | Message::Copied(..)
+            | Message::Announce(_)
+            | Message::Adopted(_) => Topic::NONE,
         }
     }
 
@@ -359,6 +503,12 @@ impl Protocol for Quorum {
     }
 
     fn waiting(&self) -> Option<String> {
+        if let Some(refill) = &self.refill {
+            return Some(format!("the copies of its refill (so far: {})", refill.sources.len()));
+        }
+        if self.is_moving() {
+            return Some("the end of a move".to_owned());
+        }
         let query = self.queries.iter().find(|(_, query)| !query.has_replied);
         if let Some((op, query)) = query {
             return Some(format!(
@@ -394,7 +544,7 @@ impl Quorum {
             Order::Query if ctx.step(Step::TagQuery) => {
                 return self.start_query(op, key, Some(value), ctx);
             }
-            Order::Query => self.local_versions(key).newest().time + 1,
+            Order::Query => self.local_versions(key, ctx).newest().time + 1,
             Order::VersionVectors => return self.write_with_siblings(op, key, value, ctx),
         };
         self.write_tagged(op, key, value, time, ctx);
@@ -403,22 +553,30 @@ impl Quorum {
     fn write_tagged(&mut self, op: OpId, key: u32, value: i64, time: u64, ctx: &mut Ctx<'_>) {
         let tag = Tag { time, writer: writer_id(op) };
         let versions = Versions::of(Version { tag, value, past: VersionVector::default() });
-        self.start_store(op, new_store_phase(key, versions, Some(value), Answer::Done, ctx), ctx);
+        let store = self.new_store_phase(key, versions, Some(value), Answer::Done, ctx);
+        self.start_store(op, store, ctx);
     }
 
     /// Tags a write with the coordinator's next counter and replicates it with all local siblings.
     /// A replica that sees counter n has thus also seen n − 1, or a version that supersedes it.
+    ///
+    /// A coordinator that is no home of the key has no counter for it, so the write is its own writer.
     fn write_with_siblings(&mut self, op: OpId, key: u32, value: i64, ctx: &mut Ctx<'_>) {
-        let me = crate::protocols::blocks::version_vector::writer(ctx);
+        let is_home = self.ring.write_homes(ctx.config(), key).contains(ctx.me());
+        let (me, mut versions) = match is_home {
+            true => (self.writer(key, ctx), self.local_versions(key, ctx)),
+            false => (writer_id(op), Versions::default()),
+        };
         let past = self.client_contexts.get(&(ctx.asked_by(op), key)).cloned().unwrap_or_default();
-        let mut versions = self.local_versions(key);
         let tag = Tag { time: versions.counter(me) + 1, writer: me };
         let mut context = past.clone();
         context.add_own(tag);
         let written = Versions::of(Version { tag, value, past });
         versions.merge(&written, sibling_policy(ctx));
-        self.apply(ctx.force(Step::ForceNumber, Record::Kept(key, versions.clone())));
-        let store = new_store_phase(key, versions, Some(value), Answer::Done, ctx);
+        if is_home {
+            self.apply(ctx.force(Step::ForceNumber, Record::Kept(key, versions.clone())));
+        }
+        let store = self.new_store_phase(key, versions, Some(value), Answer::Done, ctx);
         self.start_store(op, StorePhase { context, ..store }, ctx);
     }
 }
@@ -449,19 +607,23 @@ fn sibling_policy(ctx: &mut Ctx<'_>) -> SiblingPolicy {
 /// The coordinator's query phase, which collects versions from a read quorum.
 impl Quorum {
     fn start_query(&mut self, op: OpId, key: u32, write: Option<i64>, ctx: &mut Ctx<'_>) {
-        let contacted = choose_replicas(key, ctx.config().r(), ctx);
+        let homes = self.ring.read_homes(ctx.config(), key);
+        let contacted = choose_replicas(key, homes, ctx.config().r(), ctx);
+        let expiry = counting::expiry(ctx);
         let responses = List::new();
-        self.queries
-            .insert(op, QueryPhase { key, write, contacted, responses, has_replied: false });
+        self.queries.insert(
+            op,
+            QueryPhase { key, write, contacted, responses, has_replied: false, expiry },
+        );
         set_timers(op, ctx);
         ctx.broadcast(contacted, &Message::Query(op, key));
     }
 
     /// Returns this node's versions of a key, including hints.
-    fn local_versions(&self, key: u32) -> Versions {
+    fn local_versions(&self, key: u32, ctx: &Ctx<'_>) -> Versions {
         let mut versions = self.data.get(&key).cloned().unwrap_or_default();
         for (_, hint) in self.hints.iter().filter(|((_, hint_key), _)| *hint_key == key) {
-            versions.merge(hint, SiblingPolicy::Dropped);
+            versions.merge(hint, ctx.config().order().sibling_policy());
         }
         versions
     }
@@ -470,7 +632,15 @@ impl Quorum {
         let Some(query) = self.queries.get_mut(&op) else {
             return; // Completed or abandoned.
         };
-        if query.responders().contains(from) {
+        if counting::has_passed(query.expiry, ctx) {
+            return self.give_up(op, ctx);
+        }
+        if self.ring.has_removed(from, query.contacted) {
+            return;
+        }
+        if query.responders().contains(from)
+            && (query.has_replied || !counting::counts_again(from, op, query.key, ctx))
+        {
             return; // A duplicate response.
         }
         query.responses.push((from, versions));
@@ -537,15 +707,18 @@ impl Quorum {
         let key = query.key;
         let answer = Answer::Value(newest.value());
         let acked = query.up_to_date(&newest);
-        let is_on_quorum = newest.is_empty() || acked.len() >= ctx.config().w();
+        let pending = awaited_target(self.ring, key, ctx);
+        let is_on_quorum = newest.is_empty()
+            || (acked.minus(pending).len() >= ctx.config().w() && acked.contains_all(pending));
         if is_on_quorum || !ctx.step(Step::WriteBack) {
             cancel_timers(op, ctx);
             self.reply(op, key, answer, &causal_context(&newest, ctx), ctx);
             return repair_stale(op, &query, &newest, ctx);
         }
         let context = newest.seen();
-        let store = new_store_phase(key, newest, None, answer, ctx);
-        self.start_store(op, StorePhase { acked, context, ..store }, ctx);
+        let store = self.new_store_phase(key, newest, None, answer, ctx);
+        // The responses to the query count as acknowledgements, so its deadline still applies.
+        self.start_store(op, StorePhase { acked, context, expiry: query.expiry, ..store }, ctx);
     }
 }
 
@@ -618,7 +791,16 @@ impl Quorum {
 
     fn on_stored(&mut self, from: NodeId, op: OpId, home: Option<NodeId>, ctx: &mut Ctx<'_>) {
         let Some(store) = self.stores.get_mut(&op) else { return };
+        if counting::has_passed(store.expiry, ctx) {
+            return self.give_up(op, ctx);
+        }
         match home {
+            None if self.ring.has_removed(from, store.contacted) => {}
+            None if store.acked.contains(from) => {
+                if store.reply.is_some() && counting::counts_again(from, op, store.key, ctx) {
+                    store.repeated_acks += 1;
+                }
+            }
             None => store.acked.insert(from),
             Some(_) => store.hint_acked.insert(from),
         }
@@ -650,43 +832,51 @@ impl StorePhase {
 
     fn has_quorum(&self, ctx: &mut Ctx<'_>) -> bool {
         let sloppy = ctx.config().quorum == QuorumKind::Sloppy;
-        let mut count = self.acked.len();
+        let mut count = self.acked.minus(self.pending).len() + self.repeated_acks;
         if !self.hint_acked.is_empty() && (sloppy || !ctx.step(Step::CountHomesOnly)) {
             count += self.hint_acked.len();
         }
-        count >= ctx.config().w() || !ctx.step(Step::WaitForWriteQuorum)
+        (count >= ctx.config().w() && self.acked.contains_all(self.pending))
+            || !ctx.step(Step::WaitForWriteQuorum)
     }
 }
 
-fn new_store_phase(
-    key: u32,
-    versions: Versions,
-    write: Option<i64>,
-    answer: Answer,
-    ctx: &mut Ctx<'_>,
-) -> StorePhase {
-    let acked = NodeSet::EMPTY;
-    let hint_acked = NodeSet::EMPTY;
-    let fallbacks = List::new();
-    let answer = Some(answer);
-    let context = VersionVector::default();
-    let contacted = choose_replicas(key, ctx.config().w(), ctx);
-    StorePhase {
-        key,
-        versions,
-        write,
-        contacted,
-        acked,
-        hint_acked,
-        fallbacks,
-        reply: answer,
-        context,
+impl Quorum {
+    fn new_store_phase(
+        &self,
+        key: u32,
+        versions: Versions,
+        write: Option<i64>,
+        answer: Answer,
+        ctx: &mut Ctx<'_>,
+    ) -> StorePhase {
+        let acked = NodeSet::EMPTY;
+        let hint_acked = NodeSet::EMPTY;
+        let fallbacks = List::new();
+        let answer = Some(answer);
+        let context = VersionVector::default();
+        let homes = self.ring.write_homes(ctx.config(), key);
+        let pending = awaited_target(self.ring, key, ctx);
+        let contacted = choose_replicas(key, homes, ctx.config().w(), ctx).union(pending);
+        StorePhase {
+            key,
+            versions,
+            write,
+            contacted,
+            acked,
+            hint_acked,
+            fallbacks,
+            reply: answer,
+            context,
+            pending,
+            repeated_acks: 0,
+            expiry: counting::expiry(ctx),
+        }
     }
 }
 
 /// Chooses the replicas to contact: all home replicas, or a random subset of size `needed`.
-fn choose_replicas(key: u32, needed: u32, ctx: &mut Ctx<'_>) -> NodeSet {
-    let mut homes = ctx.config().home_replicas(key);
+fn choose_replicas(key: u32, mut homes: NodeSet, needed: u32, ctx: &mut Ctx<'_>) -> NodeSet {
     if ctx.config().ask == ReplicaSelection::All {
         return homes;
     }
@@ -728,7 +918,8 @@ impl Quorum {
         let config = ctx.config();
         if let Some(store) = self.stores.get_mut(&op) {
             let unresponsive = store.contacted.minus(store.acked);
-            for (home, fallback) in unresponsive.iter().zip(config.fallbacks(store.key)) {
+            for (home, fallback) in unresponsive.iter().zip(self.ring.fallbacks(config, store.key))
+            {
                 store.fallbacks.push((fallback, home));
                 ctx.send(fallback, Message::Store(store.request(op, Some(home))));
             }
@@ -737,7 +928,8 @@ impl Quorum {
             && config.quorum == QuorumKind::Sloppy
         {
             let unresponsive = query.contacted.minus(query.responders());
-            let fallbacks = config.fallbacks(query.key).take(unresponsive.len() as usize);
+            let fallbacks =
+                self.ring.fallbacks(config, query.key).take(unresponsive.len() as usize);
             let fallbacks: NodeSet = fallbacks.collect();
             query.contacted = query.contacted.union(fallbacks);
             ctx.broadcast(fallbacks, &Message::Query(op, query.key));

@@ -22,6 +22,7 @@ mod layout;
 mod legend;
 mod lifelines;
 mod notes;
+mod replicas;
 mod shapes;
 mod style;
 
@@ -38,6 +39,7 @@ use labels::LabelLayer;
 use layout::{LANES_LEFT, Layout};
 use legend::Legend;
 use notes::{LINE_HEIGHT, Line, Notes, row_height};
+use replicas::ReplicaMarks;
 
 /// Selects the part of a run to draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,11 +65,14 @@ pub fn space_time(run: &Run, options: SpaceTimeOptions) -> String {
     let heading = heading(&notes, &layout);
     layout.move_down(heading.len() as f64 * HEADING_LINE_HEIGHT + 30.0);
     let spans = lifelines::spans(run, &layout);
-    let legend = Legend::of(&layout, !spans.in_doubt.is_empty());
+    let marks = ReplicaMarks::of(run, &layout, &spans);
+    let legend = Legend::of(&layout, !spans.in_doubt.is_empty(), &marks);
     let size = point(layout.width, legend.bottom);
     let title = format!("{} (seed {})", run.title, run.seed);
     let mut svg = SvgWriter::open(size, "space-time", &title, &description(run, &layout));
-    svg.style(&super::theme::standalone(style::STYLE_SHEET));
+    let has_marks = !marks.refills.is_empty() || !marks.purges.is_empty();
+    let sheets = [style::STYLE_SHEET, if has_marks { style::REPLICA_MARKS } else { "" }];
+    svg.style(&super::theme::standalone(&sheets.concat()));
     svg.raw(style::HATCH_PATTERN);
     svg.rect("ground", point(0.0, 0.0), size, 0.0);
     for (nth, (class, text)) in heading.iter().enumerate() {
@@ -78,6 +83,7 @@ pub fn space_time(run: &Run, options: SpaceTimeOptions) -> String {
     draw_rows(&mut svg, &notes, &layout);
     draw_gaps(&mut svg, &layout);
     draw_ending(&mut svg, &layout);
+    marks.draw(&mut svg, &notes, &layout, &mut labels);
     lifelines::draw(&mut svg, &notes, &layout, &spans, &mut labels);
     for row in layout.rows.iter().filter(|row| !matches!(row.entry.kind, TraceKind::Lose(_))) {
         labels.reserve(point(layout.x(row.entry.who).unwrap_or(0.0), row.y));

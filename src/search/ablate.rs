@@ -151,7 +151,8 @@ pub fn ablate(
         }
         let mut control;
         (control, halt) = run_variants(params, scenario, &[None], workers);
-        let control = control.remove(0);
+        let mut control = control.remove(0);
+        control.reached_steps |= scenario.plan.catalog.unmarked_steps;
         for &index in &selected {
             let (step, progress) = &mut by_step[index];
             progress.is_checked = true;

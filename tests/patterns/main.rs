@@ -38,6 +38,7 @@ mod primary_replica;
 mod primary_replica_explored;
 mod quorum_explored;
 mod quorum_ground_truth;
+mod quorum_replicas;
 mod quorum_swarm;
 mod raft;
 mod related_calls;

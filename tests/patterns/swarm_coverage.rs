@@ -38,7 +38,7 @@ const UNCAUGHT: [(&str, &str, &str); 4] = [
 ];
 
 /// The scenarios that were written to show what these steps are for.
-const SCRIPTED: [(&str, &[&str]); 60] = [
+const SCRIPTED: [(&str, &[&str]); 66] = [
     ("backup_restore/the_vault_restarts", &["ForceBackup"]),
     ("event_sourcing/a_move_survives_restarts", &["ForceSealed", "ForceAdopted"]),
     ("event_sourcing/a_statement_survives_a_restart", &["ForceClosedPast"]),
@@ -64,6 +64,12 @@ const SCRIPTED: [(&str, &[&str]); 60] = [
     ("primary_replica/a_token_keeps_a_session_whole", &["HonourToken"]),
     ("primary_replica/an_empty_replacement_answers_reads", &["FillFirst"]),
     ("primary_replica/one_monitor_cannot_replace_the_primary", &["AwaitMajority"]),
+    ("quorum/a_hint_outlives_a_purge_repaired", &["DrainHints"]),
+    ("quorum/a_refill_copies_from_a_stale_replica_repaired", &["RefillBeforeServing"]),
+    ("quorum/a_reply_is_counted_twice_repaired", &["CountDistinct"]),
+    ("quorum/a_write_misses_a_move_repaired", &["WriteToPending"]),
+    ("quorum/an_acknowledgement_outlives_its_disk_repaired", &["OutwaitAcks"]),
+    ("quorum/swarm_purge", &["NewWriter"]),
     ("quorum/anti_entropy_converges", &["Compare"]),
     ("quorum/hinted_handoff_heals", &["HandOver", "AwaitTaken", "ForceHint"]),
     ("quorum/hints_do_not_count", &["CountHomesOnly"]),

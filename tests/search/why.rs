@@ -8,6 +8,7 @@ pub(crate) mod commands;
 mod exceptions;
 mod false_fixes;
 mod public_bugs;
+mod public_bugs_of_quorums;
 pub(crate) mod repairs;
 mod spellings;
 pub(crate) mod standards;

@@ -20,7 +20,8 @@
 //! holds 0, so it retains a write of 0.
 //!
 //! A register's replicas are the nodes on which the protocol places it, and any others that have
-//! reported it. Those that are down, or that the quiet tail did not repair, are not compared.
+//! reported it. Those that are down, or that the quiet tail did not repair, are not compared. A node
+//! from which the protocol has moved the register is no replica of it.
 //!
 //! Without a declared placement, agreement is unknown if a likely replica never reported a register.
 //!
@@ -40,6 +41,7 @@ use crate::{
             verdicts::{ByNode, check_result, liveness_result, pluralize, signal_order},
             wording::{format_siblings, witness},
         },
+        trackers::homes::{Home, HomeTracker},
     },
     vocabulary::sentences::describe_key,
 };
@@ -99,6 +101,7 @@ struct ReplicaStateChecker {
     catalog: Arc<Catalog>,
     faults: FaultStatus,
     nodes: ByNode<Replica>,
+    homes: HomeTracker,
     writes: DenseMap<OpId, ClientWrite>,
     /// The key of each delete, and the time of its acknowledgement if any.
     deletes: Table<OpId, (u32, Option<Time>)>,
@@ -132,6 +135,7 @@ impl Checker for ReplicaStateChecker {
             replica.registers.clear();
             replica.emptied.clear();
         }
+        self.homes.reset();
         self.writes.clear();
         self.deletes.clear();
         self.last_restart = None;
@@ -156,6 +160,7 @@ impl Checker for ReplicaStateChecker {
                 replica.registers.entry_or_default(key).clear();
                 replica.emptied.insert(key, *signal);
             }
+            SignalKind::Stated(_, Fact::Own { .. }) => self.homes.on_signal(signal),
             SignalKind::Crashed(node) => self.nodes.of(node).down = true,
             SignalKind::Booted(node) => {
                 let replica = self.nodes.of(node);
@@ -207,7 +212,7 @@ impl Checker for ReplicaStateChecker {
             (AGREE, ReplicaProperty::Agreement) => {
                 verify_disagreement(&cited, signals, &self.grace, &self.catalog)
             }
-            (KEEP, ReplicaProperty::Retention) => verify_lost_write(&cited, signals),
+            (KEEP, ReplicaProperty::Retention) => verify_lost_write(&cited, signals, &self.catalog),
             _ => evidence::no_such_property(property),
         }
     }
@@ -226,6 +231,7 @@ impl ReplicaStateChecker {
             catalog: Arc::clone(catalog),
             faults: FaultStatus::default(),
             nodes,
+            homes: HomeTracker::default(),
             writes: DenseMap::new(),
             deletes: Table::new(),
             last_restart: None,
@@ -247,8 +253,10 @@ impl ReplicaStateChecker {
         let mut violation = None;
         for &key in &keys {
             let mut replicas = self.healthy().filter(|(node, replica)| {
-                (replica.registers.contains_key(&key) || is_home(&self.catalog, *node, key))
-                    && self.grace.is_due(replica.last_changed_at(key))
+                is_replica(
+                    self.homes.home(&self.catalog, *node, key),
+                    replica.registers.contains_key(&key),
+                ) && self.grace.is_due(replica.last_changed_at(key))
             });
             let Some(first) = replicas.next() else { continue };
             let mut others = replicas.peekable();
@@ -354,7 +362,11 @@ impl ReplicaStateChecker {
         writers: &mut Table<(u32, i64), Option<&'w ClientWrite>>,
     ) -> Option<Witness> {
         let mut older = Vec::new();
-        for (_, replica) in self.nodes.iter().filter(|(_, replica)| !self.is_gone(replica)) {
+        let survives = |(node, replica): &(NodeId, &Replica)| {
+            !self.is_gone(replica)
+                && self.homes.home(&self.catalog, *node, write.key) != Home::Former
+        };
+        for (_, replica) in self.nodes.iter().filter(survives) {
             for (value, _) in replica.registers.get(&write.key).into_iter().flatten() {
                 let name = (write.key, *value);
                 let find = || self.last_write_of(name);
@@ -363,7 +375,7 @@ impl ReplicaStateChecker {
                 older.push((*value, before?)); // Otherwise it may be the later write.
             }
         }
-        let mut surviving = self.nodes.iter().filter(|(_, replica)| !self.is_gone(replica));
+        let mut surviving = self.nodes.iter().filter(survives);
         if (older.is_empty()
             || surviving.any(|(_, replica)| replica.emptied.contains_key(&write.key)))
             && let Some(zero) =
@@ -444,8 +456,8 @@ impl Replica {
     }
 }
 
-fn is_home(catalog: &Catalog, node: NodeId, key: u32) -> bool {
-    catalog.placement.is_some_and(|placement| placement.is_home(node, key))
+fn is_replica(home: Home, has_reported: bool) -> bool {
+    home == Home::Current || (home == Home::Never && has_reported)
 }
 
 // Witness recheck.
@@ -488,7 +500,8 @@ fn verify_disagreement(
     for node in [*one, *other] {
         ensure(evidence::is_healthy(signals, node), "a node is down or faulty")?;
         let ever = signals.iter().any(|signal| reports_register(&signal.what, node, key));
-        ensure(ever || is_home(catalog, node, key), "a node is not a replica of the register")?;
+        let home = HomeTracker::of(signals).home(catalog, node, key);
+        ensure(is_replica(home, ever), "a node is not a replica of the register")?;
         let changes = |what: &SignalKind| match *what {
             SignalKind::Replayed(at, Fact::Holds { key: of, .. } | Fact::Lacks { key: of }) => {
                 at == node && of == key
@@ -505,7 +518,11 @@ fn verify_disagreement(
     )
 }
 
-fn verify_lost_write(cited: &[IndexedSignal], signals: &[Signal]) -> Result<(), String> {
+fn verify_lost_write(
+    cited: &[IndexedSignal],
+    signals: &[Signal],
+    catalog: &Catalog,
+) -> Result<(), String> {
     let write = cited.iter().find_map(|(_, signal)| match signal.what {
         SignalKind::Invoked(op, _, Operation::Write { key, value }) => {
             Some((op, key, value, signal.at))
@@ -520,8 +537,14 @@ fn verify_lost_write(cited: &[IndexedSignal], signals: &[Signal]) -> Result<(), 
         before.any(|one| matches!(one.what, SignalKind::Ended(of, OpOutcome::Ok(_)) if of == *op))
     };
     let is_zero_older = writes_of(signals, key, 0).iter().all(ended_before);
-    ensure(is_zero_older || !is_empty_somewhere(signals, key), "0 may have been written after it")?;
-    for node in evidence::surviving_nodes(signals) {
+    let homes = HomeTracker::of(signals);
+    let mut nodes = evidence::surviving_nodes(signals);
+    nodes.retain(|node| homes.home(catalog, *node, key) != Home::Former);
+    ensure(
+        is_zero_older || !is_empty_somewhere(signals, &nodes, key),
+        "0 may have been written after it",
+    )?;
+    for node in nodes {
         for other in sorted_values(signals, node, key) {
             ensure(other != value, "somebody holds it")?;
             let writes = writes_of(signals, key, other);
@@ -550,9 +573,8 @@ fn verify_lost_write(cited: &[IndexedSignal], signals: &[Signal]) -> Result<(), 
     ensure(cited.iter().all(|(_, signal)| older(signal)), "something else is cited")
 }
 
-/// Returns whether a surviving node has deleted the register, or none holds a value in it.
-fn is_empty_somewhere(signals: &[Signal], key: u32) -> bool {
-    let nodes = evidence::surviving_nodes(signals);
+/// Returns whether one of the nodes has deleted the register, or none holds a value in it.
+fn is_empty_somewhere(signals: &[Signal], nodes: &[NodeId], key: u32) -> bool {
     let is_empty = |node: &NodeId| sorted_values(signals, *node, key).is_empty();
     let has_emptied = |node: &NodeId| {
         evidence::facts_since_restart(signals, *node).any(|(_, fact)| fact == Fact::Lacks { key })

@@ -17,7 +17,7 @@
 //! Limits: values should be unique. One that is written again after its deletion counts as new. If
 //! it was written more often than a replica deleted it in one incarnation, that replica may have missed
 //! the write that survives, and the verdict is unknown. A replica that is down at the end, or that the
-//! quiet tail did not repair, may retain deleted values.
+//! quiet tail did not repair, may retain deleted values. So may the former home of a moved register.
 
 use crate::{
     base::{ids::EventId, table::PagedMap},
@@ -31,7 +31,10 @@ use crate::{
             verdicts::{completion_order, liveness_result, pluralize},
             wording::witness,
         },
-        trackers::registers::RegisterTracker,
+        trackers::{
+            homes::{Home, HomeTracker},
+            registers::RegisterTracker,
+        },
     },
 };
 use std::sync::Arc;
@@ -61,6 +64,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
                 catalog,
                 faults,
                 registers: held,
+                homes: HomeTracker::default(),
                 deleted,
                 crashes: Table::new(),
                 writes,
@@ -88,6 +92,7 @@ struct NoResurrection {
     catalog: Arc<Catalog>,
     faults: FaultStatus,
     registers: RegisterTracker,
+    homes: HomeTracker,
     deleted: Vec<Deletion>,
     crashes: Table<NodeId, u32>,
     /// Each write's key, value and completion. The completion is `None` while it may still take
@@ -107,6 +112,7 @@ impl Checker for NoResurrection {
     fn reset(&mut self) {
         self.faults = FaultStatus::default();
         self.registers.reset();
+        self.homes.reset();
         self.deleted.clear();
         self.crashes.clear();
         self.writes.clear();
@@ -135,6 +141,7 @@ impl Checker for NoResurrection {
             _ => {}
         }
         self.registers.on_signal(signal);
+        self.homes.on_signal(signal);
     }
 
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {
@@ -255,7 +262,8 @@ impl NoResurrection {
         let mut stored = self
             .registers
             .live_registers()
-            .filter(|(node, of, _)| *of == key && !self.faults.is_left_faulty(*node));
+            .filter(|(node, of, _)| *of == key && !self.faults.is_left_faulty(*node))
+            .filter(|(node, ..)| self.homes.home(&self.catalog, *node, key) != Home::Former);
         stored.find_map(|(node, _, stored)| {
             let (_, signal) = stored.iter().find(|(other_value, _)| *other_value == value)?;
             Some((node, *signal))

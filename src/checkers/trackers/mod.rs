@@ -12,7 +12,7 @@
 //!           ──▶ restores   recovery point and time        │
 //!           ──▶ sagas      steps, compensations, outcome  │
 //!           ──▶ cutovers   rows that differ across stores ┘
-//!           ──▶ transactions, registers, commit_scope       shared by the above and the checkers
+//!           ──▶ transactions, registers, homes, commit_scope   shared by the above and the checkers
 //! ```
 //!
 //! Checks, metrics and charts that measure the same quantity use the same tracker, so they cannot
@@ -44,6 +44,7 @@ pub mod cutovers;
 
 // Per-node state shared by trackers and checkers.
 pub mod commit_scope;
+pub(crate) mod homes;
 pub mod registers;
 pub mod transactions;
 

@@ -55,6 +55,9 @@ pub struct Declarations {
     /// Steps that follow those of `Protocol::Step`. Those at the end that guard no property only mark
     /// a place for faults. Only the first 64 steps can be ablated.
     pub(crate) steps: Vec<StepInfo>,
+    /// The steps that a run marks only if it omits them, as a bit set. No counter tells whether a run
+    /// has reached one.
+    pub(crate) unmarked_steps: u64,
     /// Replacements for the labels of messages, records and timers. A value selects its label by
     /// the variant index that it serializes.
     pub(crate) labels: [Option<Vec<String>>; 3],

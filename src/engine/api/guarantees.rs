@@ -30,6 +30,9 @@ pub(crate) const CLIENT_LOSS: &str = "client: (loss: …)";
 /// loses all log records after the gap, although they were acknowledged as durable.
 pub(crate) const FAILED_SYNC_READ_AS_NEW: &str = "FailForce with failed_sync: ReadAsNew";
 
+/// Latencies that are sampled adversarially, as they are by default with `swarm: PerSeed`.
+pub(crate) const ADVERSARIAL_LATENCY: &str = "weather: any but Measured";
+
 /// A node that crashes many times in a row, as it can with chaos.
 pub(crate) const CRASH_LOOP: &str = "a crash loop";
 

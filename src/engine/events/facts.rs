@@ -188,11 +188,27 @@ impl Placement {
         Self { nodes, copies: nodes }
     }
 
+    /// Returns the nodes that must store the register.
+    pub(crate) fn homes(self, key: u32) -> NodeSet {
+        (0..self.nodes).map(NodeId).filter(|node| self.is_home(*node, key)).collect()
+    }
+
     /// Returns whether `node` must store the register.
     pub(crate) fn is_home(self, node: NodeId, key: u32) -> bool {
         let node = u32::from(node.0);
         let nodes = u32::from(self.nodes);
         node < nodes && (node + nodes - key % nodes) % nodes < self.copies.into()
+    }
+}
+
+impl MovedKeys {
+    /// Returns the homes of a register after this move.
+    pub(crate) fn applied_to(&self, homes: NodeSet) -> NodeSet {
+        if homes.contains(self.from) && !homes.contains(self.to) {
+            homes.minus(NodeSet::of(self.from)).with(self.to)
+        } else {
+            homes
+        }
     }
 }
 
@@ -216,6 +232,9 @@ crate::words! {
 
     /// The quiet tail did not repair this node: it is up, but partitioned, paused, slow or stalled.
     pub(crate) struct LeftFaulty {}
+
+    /// The node `to` has replaced `from` as a home of each register of which it was no home.
+    pub(crate) struct MovedKeys { from: NodeId, to: NodeId }
 
     /// A row has a foreign key to another row, which must exist as long as it does.
     pub struct RefersTo { row: u32, to: u32 }

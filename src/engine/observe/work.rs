@@ -11,7 +11,7 @@
 
 use crate::base::{
     fields::{Fields, Scalar},
-    ids::{EventId, NodeId, OpId},
+    ids::{EventId, NodeId, NodeSet, OpId},
     symbol::Symbol,
     time::Time,
 };
@@ -162,6 +162,8 @@ pub(crate) enum Work {
         /// Set if the node has dropped or ignored state because of its age or a size limit.
         expired: Option<Expired>,
     },
+    /// A change of a replica that pictures mark. A remark tells it in stories.
+    Replica(ReplicaChange),
     /// A step of a saga has ended with an event that its node must publish.
     Announced(Box<Announcement>),
     /// A recovery has loaded the checkpoint at this position of a write-ahead log, and has replayed
@@ -191,6 +193,14 @@ impl Work {
     pub(crate) fn expiry(expired: Expired, text: impl Into<String>) -> Self {
         Self::Remark { text: text.into(), key: None, expired: Some(expired) }
     }
+}
+
+/// A change of what a replica can answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ReplicaChange {
+    RefillBegan,
+    Refilled { sources: NodeSet },
+    Purged { key: u32 },
 }
 
 /// The owner of the state that an expiry, an eviction or a garbage collection has removed.

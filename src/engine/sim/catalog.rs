@@ -76,6 +76,8 @@ pub struct Catalog {
     pub(crate) attachment: Attachment,
     /// The nodes that must store each register, if that is known.
     pub(crate) placement: Option<Placement>,
+    /// The steps that a run marks only if it omits them, as a bit set.
+    pub(crate) unmarked_steps: u64,
     /// The events that are computed from the protocol's facts.
     pub(crate) derived: &'static [DerivedEvent],
     /// The names of saga steps in those events, by index.
@@ -122,6 +124,7 @@ impl Catalog {
             heartbeat: None,
             attachment: Attachment::default(),
             placement: None,
+            unmarked_steps: 0,
             derived: &[],
             saga_steps: Vec::new(),
             terms: "",
@@ -211,6 +214,7 @@ impl Catalog {
             heartbeat: declared.heartbeat,
             attachment: declared.attachment,
             placement: declared.placement,
+            unmarked_steps: declared.unmarked_steps,
             derived: declared.derived,
             saga_steps: declared.saga_steps,
             terms: declared.terms,

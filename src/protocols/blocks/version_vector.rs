@@ -26,6 +26,16 @@ pub fn writer<P: Protocol>(ctx: &mut Ctx<'_, P>) -> u32 {
     u32::from(ctx.disk_number()) << 16 | u32::from(ctx.me().0)
 }
 
+/// Marks a writer id that has an epoch. The node is below this bit, and the disk and epoch above.
+const HAS_EPOCH: u32 = 1 << 6;
+
+/// Like [`writer`], for a node that has also discarded counters `epoch` times on its current disk.
+pub(crate) fn writer_in_epoch<P: Protocol>(epoch: u16, ctx: &mut Ctx<'_, P>) -> u32 {
+    let node = u32::from(ctx.me().0);
+    assert!(node < HAS_EPOCH, "a set of nodes has at most 64");
+    u32::from(epoch) << 16 | u32::from(ctx.disk_number() << 7) | HAS_EPOCH | node
+}
+
 /// Identifies a version. Tags are ordered by time, then by writer.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tag {
@@ -44,6 +54,14 @@ impl fmt::Debug for Tag {
 /// Formats a [`writer`] id as its node. A larger id than 16 lost disks can produce is an operation
 /// id with its bits reversed, which quorum writes use to break ties.
 fn writer_text(writer: u32) -> String {
+    if writer & HAS_EPOCH != 0 {
+        let disk = u32::from(writer as u16 >> 7);
+        return format!(
+            "{} epoch {}",
+            writer_text(disk << 16 | (writer % HAS_EPOCH)),
+            writer >> 16
+        );
+    }
     match (NodeId(writer as u16), writer >> 16) {
         (node, 0) => node.to_string(),
         (node, disk @ ..16) => format!("{node} disk {disk}"),

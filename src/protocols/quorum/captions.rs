@@ -20,6 +20,15 @@ pub(super) fn caption(payload: &dyn Any, _: &[String]) -> Option<String> {
         }
         Message::Hint(key, versions) => Some(format!("Hint(key {key}, {})", values(versions))),
         Message::Taken(key, versions) => Some(format!("Taken(key {key}, {})", values(versions))),
+        Message::Fetch(_) => Some("Fetch".to_owned()),
+        Message::Copied(_, rows) => Some(match &rows[..] {
+            [] => "Copied(no key)".to_owned(),
+            [(key, versions)] => format!("Copied(key {key}, {})", values(versions)),
+            _ => format!("Copied({} keys)", rows.len()),
+        }),
+        Message::Probe(key, round, _) => Some(format!("Probe(key {key}, {round:?})")),
+        Message::Confirmed(key, round, _) => Some(format!("Confirmed(key {key}, {round:?})")),
+        Message::Purge(key, _) => Some(format!("Purge(key {key})")),
         _ => None,
     }
 }

@@ -1,4 +1,4 @@
-//! The playground's card of a replica or coordinator: its values, versions, hints and quorums.
+//! The playground's card of a replica or coordinator: its values, hints, quorums and background work.
 //!
 //! ```text
 //!   coordinator   N=3 R=1 W=2 · 1/2 acks        replica   k0=5 version 2 · k1=7 hint for r3
@@ -7,7 +7,7 @@
 //! A cell is coloured by its value, so replicas that disagree about a key look different. The key that
 //! a replica stored last comes last.
 
-use super::{Quorum, Record, settings::Order, versions::Versions};
+use super::{Quorum, Record, moves::Ring, purge::Round, settings::Order, versions::Versions};
 use crate::{
     base::{table::Table, time::Time},
     engine::api::card::{Card, CardCell, CardContext, Tone},
@@ -26,8 +26,23 @@ pub(super) fn of(node: &Quorum, context: &CardContext<'_, Quorum>) -> Card {
         card = card.badge(format!("{}/{r} replies", query.responses.len()), Tone::Active);
     }
     for store in node.stores.values().filter(|store| store.reply.is_some()) {
-        let acks = store.acked.union(store.hint_acked).len();
-        card = card.badge(format!("{acks}/{w} acks"), Tone::Active);
+        let acks = store.acked.union(store.hint_acked).len() + store.repeated_acks;
+        card = card.badge(format!("{acks}/{} acks", w + store.pending.len()), Tone::Active);
+    }
+    if node.ring != Ring::default() {
+        let tone = if node.is_moving() { Tone::Warning } else { Tone::Muted };
+        card = card.badge(format!("{:?}", node.ring), tone);
+    }
+    if let Some(refill) = &node.refill {
+        card = card.badge(format!("refilling, {} copied", refill.sources.len()), Tone::Warning);
+    }
+    if let Some((key, purging)) = node.purges.first() {
+        let asked = match purging.round {
+            Round::Homes => "homes",
+            Round::Coordinators => "coordinators",
+            Round::Fallbacks => "fallbacks",
+        };
+        card = card.badge(format!("purge k{key}: {asked}"), Tone::Active);
     }
     if context.me().0 >= config.replicas() {
         let mut cells = Vec::new();

@@ -7,11 +7,15 @@
 
 use super::{
     Ctx, Message, Quorum, Record, Step, Timer,
-    settings::{Handoff, Interval},
-    versions::{SiblingPolicy, Tag, Versions},
+    settings::{Handoff, Interval, Purge},
+    sibling_policy,
+    versions::{Tag, Versions},
 };
 use crate::{
-    engine::api::{context::Delay, protocol::Protocol as _},
+    engine::{
+        api::{context::Delay, protocol::Protocol as _},
+        observe::work::ReplicaChange,
+    },
     protocols::prelude::*,
 };
 
@@ -26,7 +30,7 @@ impl Quorum {
         ctx: &mut Ctx<'_>,
     ) {
         let mut hint = self.hints.get(&(home, key)).cloned().unwrap_or_default();
-        hint.merge(&versions, SiblingPolicy::Dropped);
+        hint.merge(&versions, sibling_policy(ctx));
         if self.hints.is_empty() {
             schedule_handoff(ctx);
         }
@@ -55,7 +59,16 @@ impl Quorum {
         versions: Versions,
         ctx: &mut Ctx<'_>,
     ) {
+        // After a purge, a late hint is what brings an old version back.
+        let is_told = ctx.is_noting() && ctx.config().purge == Purge::AfterRepair;
+        let before = is_told.then(|| self.data.get(&key).cloned());
         self.merge_and_persist(key, &versions, ctx);
+        if before.is_some_and(|before| before.as_ref() != self.data.get(&key)) {
+            let what = if versions.is_tombstone() { "a tombstone" } else { "a value" };
+            let from = ctx.config().name(from);
+            let text = format!("took {what} of key {key} that {from} had kept as a hint");
+            ctx.note(|| Work::remark(text));
+        }
         ctx.send(from, Message::Taken(key, versions));
     }
 
@@ -96,7 +109,7 @@ impl Quorum {
             let shared = self
                 .data
                 .iter()
-                .filter(|(key, _)| ctx.config().home_replicas(**key).contains(peer));
+                .filter(|(key, _)| self.ring.holders(ctx.config(), **key).contains(peer));
             let tags = shared.map(|(key, versions)| (*key, versions.tags())).collect();
             ctx.send(peer, Message::Tags(tags));
         }
@@ -108,6 +121,7 @@ impl Quorum {
         let now = ctx.now();
         let expired = self.data.iter().filter(|(_, versions)| versions.is_deleted(ttl, now));
         for key in expired.map(|(key, _)| *key).collect::<Vec<_>>() {
+            ctx.note(|| Work::Replica(ReplicaChange::Purged { key }));
             ctx.note(|| {
                 Work::expiry(Expired::Key(key), format!("dropped the tombstone of key {key}"))
             });
@@ -117,7 +131,7 @@ impl Quorum {
 
     pub(super) fn on_tags(&mut self, from: NodeId, theirs: &[(u32, Vec<Tag>)], ctx: &mut Ctx<'_>) {
         let both = NodeSet::of(from).with(ctx.me());
-        let shared = |key: u32| ctx.config().home_replicas(key).contains_all(both);
+        let shared = |key: u32| self.ring.holders(ctx.config(), key).contains_all(both);
         let mine = self.data.keys().copied();
         let mut keys: Vec<u32> = mine.chain(theirs.iter().map(|(key, _)| *key)).collect();
         keys.retain(|key| shared(*key));

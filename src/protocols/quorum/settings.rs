@@ -11,7 +11,10 @@
 use super::versions::SiblingPolicy;
 use crate::{
     base::settings::Described as _,
-    engine::api::protocol::{FaultTolerance, LivenessQuorum},
+    engine::{
+        api::protocol::{FaultTolerance, LivenessQuorum},
+        events::facts::MovedKeys,
+    },
     protocols::prelude::*,
 };
 use serde::Deserialize;
@@ -59,6 +62,58 @@ crate::settings! {
         /// How long a coordinator waits before abandoning an operation without a response to the
         /// client.
         pub deadline: Duration => Bounds::LONGER_THAN_NOTHING,
+        /// Whether a replica that has lost its disk copies its keys from their other homes before
+        /// it serves again. The target of a move copies in the same way.
+        pub refill: Refill,
+        /// Moves of one replica's keys to another. They run one at a time, in this order.
+        pub moves: Vec<Move>,
+        /// Whether a tombstone is purged once every home has it.
+        pub purge: Purge,
+    }
+
+    /// Whether a wiped replica or the target of a move copies its keys.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum Refill {
+        /// A wiped replica serves at once, with an empty disk.
+        Never,
+        /// Copies each key from this many of its other homes.
+        From(Sources),
+    }
+
+    /// How many of a key's other homes a refill copies from.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum Sources {
+        /// The first that responds, which may have missed a write.
+        One,
+        /// N − W + 1, of which one has each completed write.
+        Enough,
+        /// All of them.
+        All,
+    }
+
+    /// A move. The target replaces `from` as a home of each key of which it is not yet a home.
+    #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Move {
+        /// The delay between the target's boot and the start of the move.
+        pub at: Duration,
+        /// The name of the replica that gives up its keys, such as `"r1"`.
+        pub from: String,
+        /// The name of the replica that takes them over.
+        pub to: String,
+    }
+
+    /// Whether tombstones are purged after a repair.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum Purge {
+        /// A tombstone stays, unless `tombstone_life` ends it.
+        Never,
+        /// A home sends its tombstone to the other homes. They purge it once all have it, and no
+        /// open operation or hint has an older version.
+        AfterRepair,
     }
 
     /// The preset that supplies defaults for omitted settings.
@@ -103,6 +158,19 @@ crate::settings! {
         /// as siblings.
         VersionVectors,
     }
+}
+
+impl Move {
+    /// Returns the former home and the target.
+    pub(super) fn nodes(&self) -> (NodeId, NodeId) {
+        let node = |name| replica_named(name).expect("validation has checked the name");
+        (node(&self.from), node(&self.to))
+    }
+}
+
+fn replica_named(name: &str) -> Option<NodeId> {
+    let number = name.strip_prefix('r').filter(|number| !number.starts_with(['0', '+']))?;
+    number.parse::<u16>().ok()?.checked_sub(1).map(NodeId)
 }
 
 impl Order {
@@ -192,6 +260,9 @@ impl Default for Config {
             resend: Interval::Every(Duration::from_millis(50)),
             suspect_after: Duration::from_millis(20),
             deadline: Duration::from_secs(1),
+            refill: Refill::Never,
+            moves: Vec::new(),
+            purge: Purge::Never,
         }
     }
 }
@@ -200,6 +271,8 @@ impl Default for Config {
 const REPLICATION_FACTOR_MAX: u16 = 16;
 /// The maximum cluster size, which must fit in a `NodeSet`.
 const NODES_MAX: u16 = 60;
+/// The maximum number of moves. Each lookup of a key's homes replays them.
+const MOVES_MAX: usize = 100;
 
 impl Config {
     fn quorum_size(&self, count: Option<QuorumSize>) -> u32 {
@@ -274,9 +347,30 @@ impl Config {
         self.preference_list(key).take(usize::from(self.n)).collect()
     }
 
-    /// Returns a key's fallback replicas, in ring order.
-    pub(super) fn fallbacks(&self, key: u32) -> impl Iterator<Item = NodeId> + use<> {
-        self.preference_list(key).skip(usize::from(self.n))
+    /// Returns a key's home replicas after this many moves.
+    #[inline]
+    pub(super) fn homes_after(&self, key: u32, moves: u16) -> NodeSet {
+        let moves = self.moves[..usize::from(moves)].iter().map(Move::nodes);
+        moves.fold(self.home_replicas(key), |homes, (from, to)| {
+            MovedKeys { from, to }.applied_to(homes)
+        })
+    }
+
+    /// Returns the nodes that clients can ask.
+    pub(super) fn coordinating_nodes(&self) -> NodeSet {
+        let first = if self.coordinators == 0 { 0 } else { self.replicas() };
+        (first..self.replicas() + self.coordinators).map(NodeId).collect()
+    }
+
+    /// Returns the name of a replica.
+    pub(super) fn name(&self, replica: NodeId) -> String {
+        assert!(replica.0 < self.replicas(), "{replica} is a coordinator");
+        format!("r{}", replica.0 + 1)
+    }
+
+    /// Returns whether a refill finds every write that a quorum of homes has acknowledged.
+    pub(super) fn copies_every_write(&self) -> bool {
+        matches!(self.refill, Refill::From(Sources::Enough | Sources::All))
     }
 
     pub(super) fn topology(&self) -> Vec<NodeSpec> {
@@ -298,10 +392,9 @@ impl Config {
     pub(super) fn sufficient_core(&self) -> LivenessQuorum {
         let replicas = usize::from(self.replicas());
         let coordinators = replicas..replicas + usize::from(self.coordinators);
-        LivenessQuorum {
-            always: coordinators.collect(),
-            others_min: self.replicas() - self.unavailable_homes_max(),
-        }
+        // A refill or a move can need any replica.
+        let spared = if self.refill == Refill::Never { self.unavailable_homes_max() } else { 0 };
+        LivenessQuorum { always: coordinators.collect(), others_min: self.replicas() - spared }
     }
 
     pub(super) fn tolerance(&self) -> FaultTolerance {
@@ -333,7 +426,66 @@ impl Config {
             }
         }
         self.check_contradictions(&mut reject);
+        self.check_refills(&mut reject);
+        self.check_purge(&mut reject);
         bad
+    }
+
+    fn check_refills(&self, reject: &mut impl FnMut(&'static str, &str)) {
+        if self.refill == Refill::From(Sources::Enough) && self.w() < 2 {
+            reject(
+                "refill",
+                "with `w: One`, a lost disk may have the only copy of a write, so no number of \
+                 sources is enough: raise `w`, or write `From(All)`",
+            );
+        }
+        if self.moves.is_empty() {
+            return;
+        }
+        if self.refill == Refill::Never {
+            reject(
+                "moves",
+                "the target of a move must copy its keys: write `refill: From(Enough)`",
+            );
+        }
+        if self.moves.len() > MOVES_MAX {
+            return reject("moves", &format!("at most {MOVES_MAX} moves are supported"));
+        }
+        let replicas = self.replicas();
+        let mut names = self.moves.iter().flat_map(|it| [&it.from, &it.to]);
+        if let Some(name) = names.find(|it| replica_named(it).is_none_or(|node| replicas <= node.0))
+        {
+            return reject("moves", &format!("`{name}` is no replica: they are r1 to r{replicas}"));
+        }
+        for (done, Move { from, to, .. }) in (0..).zip(&self.moves) {
+            let mut keys = 0..u32::from(replicas);
+            if keys.all(|key| self.homes_after(key, done) == self.homes_after(key, done + 1)) {
+                let reason = format!(
+                    "{to} is already a home of every key that {from} has: choose another target, \
+                     or raise `spares`"
+                );
+                return reject("moves", &reason);
+            }
+        }
+    }
+
+    fn check_purge(&self, reject: &mut impl FnMut(&'static str, &str)) {
+        if self.purge == Purge::Never {
+            return;
+        }
+        if self.order() == Order::Query {
+            reject(
+                "purge",
+                "with `order: Query`, a write after a purge could get a lower version than a \
+                 tombstone that is left: order writes by a clock or by `VersionVectors`",
+            );
+        }
+        if self.tombstone_life.is_some() {
+            reject("purge", "a tombstone is purged by age or after repair: omit `tombstone_life`");
+        }
+        if !self.moves.is_empty() {
+            reject("purge", "a purge does not ask the former homes of a key: omit `moves`");
+        }
     }
 
     fn check_contradictions(&self, reject: &mut impl FnMut(&'static str, &str)) {
@@ -372,11 +524,11 @@ impl Config {
         if self.ask == ReplicaSelection::Drawn && self.resend != Interval::Never {
             reject("ask", "a randomly drawn replica may never recover: write `resend: Never`");
         }
-        if self.order() == Order::VersionVectors && self.coordinators + self.spares > 0 {
+        if self.order() == Order::VersionVectors && self.coordinators > 0 {
             reject(
                 "order",
-                "with version vectors, a write's coordinator must be a home replica of \
-                 the key: omit `coordinators` and `spares`",
+                "with version vectors, the replicas number the writes, so they must coordinate: \
+                 omit `coordinators`",
             );
         }
         if self.tombstone_life.is_some() {
@@ -398,7 +550,21 @@ impl Config {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::moves::Ring, *};
+
+    fn moving(from: &str, to: &str) -> Config {
+        let moves = vec![Move { at: Duration::ZERO, from: from.to_owned(), to: to.to_owned() }];
+        Config { spares: 1, refill: Refill::From(Sources::Enough), moves, ..Config::default() }
+    }
+
+    #[test]
+    fn a_move_changes_only_the_keys_that_its_target_lacks() {
+        let config = moving("r1", "r4");
+        let homes = |key| config.homes_after(key, 1).iter().map(|node| node.0).collect::<Vec<_>>();
+        assert_eq!(homes(0), [1, 2, 3]);
+        assert_eq!(homes(2), [0, 2, 3]);
+        assert_eq!(config.validate(), []);
+    }
 
     #[test]
     fn home_replicas_are_consecutive_on_the_ring() {
@@ -406,7 +572,10 @@ mod tests {
         let homes = |key| config.home_replicas(key).iter().map(|node| node.0).collect::<Vec<_>>();
         assert_eq!(homes(0), [0, 1, 2]);
         assert_eq!(homes(4), [0, 1, 4]);
-        assert_eq!(config.fallbacks(4).map(|node| node.0).collect::<Vec<_>>(), [2, 3]);
+        assert_eq!(
+            Ring::default().fallbacks(&config, 4).map(|node| node.0).collect::<Vec<_>>(),
+            [2, 3]
+        );
     }
 
     #[test]
@@ -449,6 +618,13 @@ mod tests {
                 "order",
             ),
             (with_handoff, "handoff"),
+            (Config { w: Some(QuorumSize::One), ..moving("r1", "r4") }, "refill"),
+            (Config { refill: Refill::Never, ..moving("r1", "r4") }, "moves"),
+            (moving("r1", "r5"), "moves"),
+            (moving("r0", "r4"), "moves"),
+            (moving("r1", "r1"), "moves"),
+            (Config { purge: Purge::AfterRepair, ..moving("r1", "r4") }, "purge"),
+            (Config { purge: Purge::AfterRepair, ..abd.clone() }, "purge"),
         ];
         for (config, field) in table {
             let bad = config.validate();

@@ -101,6 +101,21 @@ impl Versions {
         !self.is_empty() && self.value() == 0 && age > life.as_nanos()
     }
 
+    /// Returns whether there are versions, and all of them are deletions.
+    pub fn is_tombstone(&self) -> bool {
+        !self.is_empty() && self.0.iter().all(|version| version.value == 0)
+    }
+
+    /// Returns whether one of `other`'s versions is among these, or is superseded by one of them.
+    pub fn covers_any(&self, other: &Self, siblings: SiblingPolicy) -> bool {
+        other.iter().any(|theirs| match siblings {
+            SiblingPolicy::Dropped => theirs.tag <= self.newest(),
+            SiblingPolicy::Kept => {
+                self.iter().any(|mine| mine.tag == theirs.tag || mine.past.covers(theirs.tag))
+            }
+        })
+    }
+
     /// Reports to the checkers that a replica stores these versions. The value 0 counts as absent.
     pub fn state(&self, key: u32, facts: &mut Facts) {
         let values = self.0.iter().map(|version| version.value).filter(|value| *value != 0);

@@ -4,7 +4,7 @@
 //!   ● send   ○ receive   ◷ timer fires   ▣ sync starts   ■ sync done   ✖ crash   ▲ restart
 //! ```
 
-use super::{MARGIN, layout::Layout, shapes::draw_shape};
+use super::{MARGIN, layout::Layout, replicas::ReplicaMarks, shapes::draw_shape};
 use crate::report::{
     prelude::*,
     svg::{Point, point},
@@ -35,7 +35,7 @@ pub(super) struct Legend {
 }
 
 impl Legend {
-    pub(super) fn of(layout: &Layout<'_>, has_doubt: bool) -> Self {
+    pub(super) fn of(layout: &Layout<'_>, has_doubt: bool, marks: &ReplicaMarks) -> Self {
         let kinds = || layout.rows.iter().map(|row| row.entry.kind);
         let shows = |wanted: &[TraceKind]| kinds().any(|kind| wanted.contains(&kind));
         let mut items = Vec::new();
@@ -64,6 +64,8 @@ impl Legend {
                 has_doubt,
                 "A node is in doubt from its yes vote on a transaction until it learns the decision.",
             ),
+            (!marks.refills.is_empty(), "A shaded lifeline is a replica that is being refilled."),
+            (!marks.purges.is_empty(), "A slashed circle is the purge of a tombstone."),
         ];
         let text: Vec<&str> = sentences.iter().filter(|it| it.0).map(|it| it.1).collect();
         y += 3.0;

@@ -56,6 +56,12 @@ pub(super) const STYLE_SHEET: &str = "
 .space-time .operation.not-done{fill:var(--m1);stroke:var(--m1)}
 ";
 
+/// The further rules of a diagram with refills or purges.
+pub(super) const REPLICA_MARKS: &str = "
+.space-time .refill{fill:var(--boot);fill-opacity:.22;stroke:var(--boot);stroke-width:.8}
+.space-time .purge{fill:none;stroke:var(--ink);stroke-width:1.4}
+";
+
 /// The hatch pattern for in-doubt lifelines.
 pub(super) const HATCH_PATTERN: &str = "<defs><pattern id=\"space-time-hatch\" width=\"5\" height=\"5\" \
      patternUnits=\"userSpaceOnUse\" patternTransform=\"rotate(45)\">\

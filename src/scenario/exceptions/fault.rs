@@ -11,9 +11,11 @@
 
 use crate::{
     engine::{
-        api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP, LOSS_AT_TWO_NODES},
+        api::guarantees::{
+            ADVERSARIAL_LATENCY, CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP, LOSS_AT_TWO_NODES,
+        },
         faults::{FaultClass, FaultRule},
-        network::Link,
+        network::{Link, latency::LatencyModel},
         sim::clock::ClockSkew,
         storage::device::FailedSync,
     },
@@ -46,6 +48,7 @@ pub(crate) enum FaultPart {
     FailedSync(FailedSync),
     ClientRetries,
     ClientLoss,
+    AdversarialLatency,
     LinkLoss,
     LinkDuplication,
     LinkReplay,
@@ -61,6 +64,7 @@ impl ExceptionFault {
         let parts = match name {
             CLIENT_RETRIES => vec![FaultPart::ClientRetries],
             CLIENT_LOSS => vec![FaultPart::ClientLoss],
+            ADVERSARIAL_LATENCY => vec![FaultPart::AdversarialLatency],
             CRASH_LOOP => vec![FaultPart::CrashLoop],
             LOSS_AT_TWO_NODES => vec![FaultPart::LossAtTwoNodes],
             _ => super::words(name).filter_map(FaultPart::named).collect(),
@@ -162,6 +166,7 @@ impl FaultPart {
             Self::FailedSync(result) => setup.geometry.failed_sync == result,
             Self::ClientRetries => !setup.manners.pauses.is_empty(),
             Self::ClientLoss => setup.client_link.loss != Probability::NEVER,
+            Self::AdversarialLatency => setup.weather != LatencyModel::Measured,
             Self::LinkLoss => has_on_a_link(|link| link.loss),
             Self::LinkDuplication => has_on_a_link(|link| link.duplication),
             Self::LinkReplay => has_on_a_link(|link| link.replay),

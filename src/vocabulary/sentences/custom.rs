@@ -15,7 +15,7 @@ use crate::{
     engine::{
         events::{
             custom::{CustomType, CustomValue, DecodedValue, ValueRole},
-            facts::{ComesOf, LeftFaulty, Purged, RefersTo, Restore, Scanned},
+            facts::{ComesOf, LeftFaulty, MovedKeys, Purged, RefersTo, Restore, Scanned},
         },
         sim::runner::Catalog,
     },
@@ -221,6 +221,7 @@ fn replication_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
     first_match! { catalog, value;
         Leads { term } => format!("became the primary of term {term}"),
         LeftFaulty {} => "was not repaired when fault injection ended",
+        MovedKeys { from, .. } => format!("replaced {} as a home of its keys", catalog.node(from)),
         ComesOf { .. } => "listed the updates that it had merged into its value",
         Debited { op } => format!("recorded the debit of transfer {op}"),
         Credited { op } => format!("recorded the credit of transfer {op}"),

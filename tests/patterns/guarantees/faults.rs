@@ -19,6 +19,9 @@ use splitbrain::{
 /// most one, and most have none.
 const DESTRUCTIVE: [&str; 3] = ["Wipe", "Lies", r#"down: "forever""#];
 
+/// The name by which exceptions refer to the late messages of a swarm.
+pub(super) const ADVERSARIAL_LATENCY: &str = "weather: any but Measured";
+
 /// A fault and its mode, such as `Crash` with `disk: Wipe`.
 struct FaultKind {
     fault: &'static VariantSchema,
@@ -140,6 +143,10 @@ pub(super) fn draw_rules(sampler: &Sampler, nodes: &[String]) -> Vec<String> {
 pub(super) fn has_fault(scenario_text: &str, fault: &str) -> bool {
     if fault == CLIENT_RETRIES {
         return scenario_text.contains("    clients: (");
+    }
+    if fault == ADVERSARIAL_LATENCY {
+        let has = |setting| has_fault(scenario_text, setting);
+        return (has("weather") || has("swarm: PerSeed")) && !has("weather: Measured");
     }
     if fault == "a crash loop" {
         // No drawn combination has one; the scenarios that do say so in their titles.

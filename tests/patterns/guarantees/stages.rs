@@ -175,6 +175,34 @@ stages! {
             ("handoff", &["", r#"Every("100ms")"#]),
             ("spares", &["", "1", "2"]),
             ("order", &["", "", "Query", "CoordinatorClock", "ClientClock", "VersionVectors"]),
+            ("purge", &[""]),
+        ], faults: &[],
+    };
+    guarantees_of_quorums_hold_with_random_refills_and_moves: Stage {
+        protocol: "Quorum",
+        workload: r#"Registers(clients: 3, think: "5ms", keys: 3, reads: "60%", until: "700ms")"#,
+        patience: 1, span: 8, examples: &[
+            ("mode", &["Abd", "Abd", "Abd", "Dynamo"]),
+            ("spares", &["", "1", "2", "2"]),
+            ("deadline", &[r#""100ms""#, r#""300ms""#]),
+            ("refill", &["From(One)", "From(Enough)", "From(Enough)", "From(All)"]),
+            ("moves", &[
+                "",
+                "",
+                r#"[(at: "200ms", from: "r1", to: "r4")]"#,
+                r#"[(at: "100ms", from: "r2", to: "r4"), (at: "300ms", from: "r1", to: "r2")]"#,
+            ]),
+            ("purge", &[""]),
+        ], faults: &[],
+    };
+    guarantees_of_quorums_hold_with_random_purges: Stage {
+        protocol: "Quorum",
+        workload: r#"Rows(clients: 3, think: "15ms", keys: 4, reads: "30%", deletes: "35%", renames: "0%", until: "700ms")"#,
+        patience: 1, span: 6, examples: &[
+            ("handoff", &["", r#"Every("100ms")"#, r#"Every("400ms")"#]),
+            ("spares", &["", "1", "2"]),
+            ("order", &["", "ClientClock", "VersionVectors", "VersionVectors"]),
+            ("purge", &["AfterRepair"]),
         ], faults: &[],
     };
     guarantees_of_multi_master_hold_in_random_configurations: Stage {

@@ -9,7 +9,7 @@ use super::{
     Stage,
     drawing::Sampler,
     environment::{draw_sections, draw_workload},
-    faults::{draw_rules, has_fault},
+    faults::{ADVERSARIAL_LATENCY, draw_rules, has_fault},
 };
 use crate::amount::rng_seed;
 use crate::pattern::is_violated;
@@ -192,6 +192,12 @@ fn faulty_sections(stage: &Stage, sampler: &Sampler, fault_free: &Plan) -> Vec<S
         "swarm: PerSeed".to_owned(),
         run_section(stage.span),
     ]);
+    // Otherwise a guarantee that late messages void would never be in force under faults.
+    let exceptions = fault_free.configured.exceptions();
+    let needs_measured = exceptions.iter().any(|it| it.faults.contains(&ADVERSARIAL_LATENCY));
+    if needs_measured && !sampler.chance("adversarial latency", 4) {
+        sections.push("weather: Measured".to_owned());
+    }
     // The protocol's own budget would skip the wipe.
     if let FaultBudget::Enforce(FaultTolerance { unavailable_max, .. }) = fault_free.setup.budget
         && wipes

@@ -8,17 +8,17 @@
 
 use super::commands::{json, stdout};
 
-struct Case {
-    scenario: &'static str,
-    overrides: &'static str,
-    property: &'static str,
-    steps: &'static [&'static str],
+pub(super) struct Case {
+    pub(super) scenario: &'static str,
+    pub(super) overrides: &'static str,
+    pub(super) property: &'static str,
+    pub(super) steps: &'static [&'static str],
     /// Part of the command with which `why` confirms its fix.
-    repair: &'static str,
+    pub(super) repair: &'static str,
 }
 
 impl Case {
-    fn check(&self) {
+    pub(super) fn check(&self) {
         let Self { scenario, overrides, property, .. } = self;
         let sweep = json(&format!("splitbrain sweep {scenario} {overrides} -n 10"));
         let failures = sweep[0]["failures"].as_array().expect("a sweep lists its failures");

@@ -11,10 +11,13 @@
 use super::subjects::{self, Subject};
 use crate::{
     base::order::Order as _,
-    engine::events::{
-        custom::{CustomType as _, ValueRole, is_continuation},
-        facts::Fact,
-        named::EventValue,
+    engine::{
+        events::{
+            custom::{CustomType as _, ValueRole, is_continuation},
+            facts::Fact,
+            named::EventValue,
+        },
+        observe::work::Work,
     },
     report::causality::prelude::*,
     scenario::findings::{custom_fields, value_at},
@@ -200,6 +203,7 @@ impl<'a> Turns<'a> {
         let facts = self.statements.iter().filter(|statement| statement.is_progress);
         let facts = facts.filter_map(|it| Some((it.entry?.event, Vertex::Fact(it.signal))));
         let notes = self.run.record.work.iter().enumerate();
+        let notes = notes.filter(|(_, note)| !matches!(note.work, Work::Replica(_)));
         let notes = notes.map(|(index, note)| (note.event, Vertex::Note(index)));
 
         let forced = self.run.entries.iter().filter(|entry| entry.kind == TraceKind::Force);

@@ -279,6 +279,7 @@ pub(crate) fn of(run: &Run) -> Vec<Execution<'_>> {
             | Work::Requeued { .. }
             | Work::Executed { .. }
             | Work::Remark { .. }
+            | Work::Replica(_)
             | Work::Announced(_)
             | Work::Replayed { .. }
             | Work::Polled { .. } => {}
