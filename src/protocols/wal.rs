@@ -29,10 +29,10 @@
 //! At most one node serves, and none does while the standby is down. A promoted standby runs alone;
 //! the old primary never serves again.
 //!
-//! Based on ARIES (Mohan et al., 1992), without undo because each change is its own transaction,
-//! and on Gray & Reuter (1993), chapters 9 and 12, for group commit, log shipping and takeover.
+//! Based on ARIES (Mohan et al., 1992), and on Gray & Reuter (1993), chapters 9 and 12, for group commit, log shipping and takeover.
 //!
-//! Background work is in `wal/checkpoints.rs`, `wal/recovery.rs` and `wal/standby.rs`.
+//! Background work is in `wal/checkpoints.rs`, `wal/recovery.rs` and `wal/standby.rs`. Each write
+//! is its own transaction, unless the settings enable those of `wal/transactions.rs`, which need undo.
 //!
 //! The guarantees exclude disks that falsely acknowledge a sync. A standby helps only if the
 //! primary never returns: a restarted primary trusts its own files, so the loss goes undetected.
@@ -42,7 +42,12 @@
 //! `silence` minus `lease`.
 
 use crate::{
-    base::{debug_text::debug_text, ids::Lsn, model_version::Correction, settings::Described as _},
+    base::{
+        debug_text::debug_text,
+        ids::{Lsn, TxnId},
+        model_version::Correction,
+        settings::Described as _,
+    },
     engine::{
         api::{
             card::{Card, CardContext},
@@ -50,6 +55,7 @@ use crate::{
             files::SyncFailureAction,
             protocol::{FaultTolerance, LivenessQuorum, Protocol},
         },
+        events::custom::{CustomType as _, CustomTypeInfo},
         observe::work::Work,
         storage::disk::FileName,
     },
@@ -57,27 +63,33 @@ use crate::{
         blocks::journal::{self, Journal},
         prelude::*,
     },
-    vocabulary::events,
+    vocabulary::{
+        declare, declare_in, events,
+        patterns::{CommitLogged, RollbackLogged, Serves, UndoLogged, UpdateLogged},
+        sentences,
+    },
 };
 use pages::{Change, Page};
 use serde::{Deserialize, Serialize};
 use settings::{Acknowledge, PRIMARY, STANDBY, SealPolicy, Standby, StandbyReads};
+use transactions::TransactionTable;
 
 pub use settings::Config;
 
 pub mod settings;
 
+mod buffer_pool;
 mod captions;
 mod card;
-mod guarantees;
-
 mod checkpoints;
-
+mod damage;
+mod guarantees;
 mod pages;
-
+mod records;
 mod recovery;
-
 mod standby;
+mod transactions;
+mod undo;
 
 const PAGE_FILE: FileName = FileName::only("pages");
 const CHECKPOINT_FILE: FileName = FileName::only("checkpoint");
@@ -164,6 +176,10 @@ pub enum Timer {
     Ship,
     /// The standby's failure-detection timeout.
     TakeOver,
+    /// A transfer makes its second update.
+    Debit(TxnId),
+    /// Recovery undoes the next update of a loser.
+    Undo,
 }
 
 crate::steps! {
@@ -207,6 +223,15 @@ crate::steps! {
         SyncSuccession => "takeover.acknowledged",
         /// The standby redirects clients that have seen a later LSN than it has synced.
         CheckSession => "sessions.read_your_writes",
+        /// Recovery undoes the updates of the transactions that had not ended.
+        UndoLosers => "recovery.atomic",
+        /// Each undo is logged, so that a later recovery does not undo the update again.
+        LogCompensation => "recovery.idempotent",
+        /// A checkpoint keeps the log of the open transactions. Otherwise recovery cannot undo them.
+        KeepLogOfOpen => "progress",
+        /// A page's first change after a checkpoint logs its image. Otherwise recovery cannot
+        /// rebuild a torn page.
+        LogFullPage => "progress",
     }
 }
 
@@ -232,6 +257,11 @@ pub struct Wal {
     /// The highest LSN known to be durable on the standby.
     standby_lsn: Lsn,
     lease_expiry: Time,
+    /// If pages can tear: a page whose LSN is not above this one has no image since the checkpoint.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    image_horizon: Option<Lsn>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transactions: Option<Box<TransactionTable>>,
 }
 
 /// A node's replication role.
@@ -250,6 +280,8 @@ enum Role {
     Deposed,
     /// Unavailable because recovery failed with this error.
     RecoveryFailed(String),
+    /// Unavailable until recovery has undone the losers.
+    Undoing,
 }
 
 /// Whether the log is being forced.
@@ -274,7 +306,15 @@ impl Protocol for Wal {
     const NAME: &'static str = "Wal";
     const SUMMARY: &'static str =
         "a key-value store with a write-ahead log, checkpoints and a standby";
-    const UNDERSTANDS: &'static [RequestKind] = &[RequestKind::Read, RequestKind::Write];
+    const UNDERSTANDS: &'static [RequestKind] =
+        &[RequestKind::Read, RequestKind::Write, RequestKind::Transfer, RequestKind::Audit];
+    const WORDS: &'static [&'static CustomTypeInfo] = &[
+        UpdateLogged::INFO,
+        UndoLogged::INFO,
+        CommitLogged::INFO,
+        RollbackLogged::INFO,
+        Serves::INFO,
+    ];
     const EXAMPLE_WORKLOAD: &'static str =
         r#"Registers(clients: 2, rate: "50/s", keys: 8, until: "2s")"#;
     const EXAMPLE_CHECKS: &'static str = "Recovery, Progress";
@@ -287,6 +327,7 @@ impl Protocol for Wal {
 
     fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
         match operation {
+            _ if self.transactions.is_some() => self.begin_transaction(op, operation, ctx),
             Operation::Read { key } if self.serves_standby_reads(ctx) => {
                 self.read_on_standby(op, key, ctx);
             }
@@ -316,6 +357,8 @@ impl Protocol for Wal {
             Timer::WritePage => self.write_page(ctx),
             Timer::Ship => self.on_ship_timer(ctx),
             Timer::TakeOver => self.take_over(ctx),
+            Timer::Debit(txn) => self.debit(txn, ctx),
+            Timer::Undo => self.on_undo_timer(ctx),
         }
     }
 
@@ -339,15 +382,27 @@ impl Protocol for Wal {
         }
     }
 
-    fn new(_: &Config, _: NodeId) -> Self {
-        Self::default()
+    fn new(config: &Config, _: NodeId) -> Self {
+        Self { transactions: config.transactions.map(|_| Box::default()), ..Self::default() }
     }
 
-    fn declarations(_: &Config) -> Declarations {
+    fn declarations(config: &Config) -> Declarations {
+        let (of_keys, of_accounts) = Self::UNDERSTANDS.split_at(2);
+        let declarations = match config.transactions {
+            Some(_) => Declarations {
+                requests: Some(of_accounts),
+                ..declare_in(sentences::UNDO_LOG, events::WAL_TRANSACTIONS)
+            },
+            None => Declarations {
+                requests: Some(of_keys),
+                unused_types: Self::WORDS.to_vec(),
+                ..declare(events::WAL)
+            },
+        };
         Declarations {
             name_write: Some(pages::name_write),
             caption: Some(captions::caption),
-            ..crate::vocabulary::declare(events::WAL)
+            ..declarations
         }
     }
 
@@ -405,6 +460,9 @@ impl Protocol for Wal {
         if let Role::RecoveryFailed(reason) = &self.role {
             return Some(format!("an operator to repair its files: {reason}"));
         }
+        if let Some((txn, _)) = self.transactions.as_ref().and_then(|table| table.open.first()) {
+            return Some(format!("the end of {txn}"));
+        }
         let (lsn, op, _) = self.pending_responses.first()?;
         Some(format!("the log to be durable up to {lsn}, to answer {op}"))
     }
@@ -438,16 +496,10 @@ impl Wal {
     }
 
     fn log(&mut self, change: Change, ctx: &mut Ctx<'_>) -> Lsn {
-        if self.journal.segment_bytes() >= ctx.config().segment_bytes {
-            self.journal.end_segment(JOURNAL_STEPS, ctx);
-            self.report_blocking_sync(ctx);
-            self.journal.begin_next_segment(JOURNAL_STEPS, ctx);
-            ctx.emit(Fact::Synced(u64::from(self.journal.last().0)));
-        }
+        self.rotate_full_segment(ctx);
         let Change { key, value } = change;
         ctx.emit(Fact::Logged { lsn: u64::from(self.journal.last().next().0), key, value });
-        let lsn = self.journal.append(&change.encode(), ctx);
-        self.redo(lsn, change, ctx);
+        let lsn = self.append(&change.encode(), Some(change), ctx);
         if self.has_standby(ctx) {
             self.unacked_changes.insert(lsn, change);
             if !ctx.step(Step::ForceBeforeShipping) {
@@ -455,6 +507,37 @@ impl Wal {
             }
         }
         lsn
+    }
+
+    fn rotate_full_segment(&mut self, ctx: &mut Ctx<'_>) {
+        if self.journal.segment_bytes() >= ctx.config().segment_bytes {
+            self.journal.end_segment(JOURNAL_STEPS, ctx);
+            self.report_blocking_sync(ctx);
+            self.journal.begin_next_segment(JOURNAL_STEPS, ctx);
+            ctx.emit(Fact::Synced(u64::from(self.journal.last().0)));
+        }
+    }
+
+    /// Appends a record, with its page's image if that is due, and applies its change in memory.
+    fn append(&mut self, record: &[u8], change: Option<Change>, ctx: &mut Ctx<'_>) -> Lsn {
+        let Some(change) = change else { return self.journal.append(record, ctx) };
+        let needs_image = self.image_horizon.is_some_and(|it| self.lookup(change.key, ctx).0 <= it);
+        let lsn = if needs_image && ctx.step(Step::LogFullPage) {
+            let (page_number, slot) = locate_key(change.key, ctx);
+            let image = self.page_mut(page_number, ctx).image_with(slot, change.value);
+            let payload: List<u8> = record.iter().copied().chain(image).collect();
+            self.journal.append(&payload, ctx)
+        } else {
+            self.journal.append(record, ctx)
+        };
+        self.redo(lsn, change, ctx);
+        lsn
+    }
+
+    fn page_mut(&mut self, page_number: u32, ctx: &Ctx<'_>) -> &mut Page {
+        let page = self.pages.entry_or_default(page_number);
+        page.values.resize(usize::from(ctx.config().keys_per_page), 0);
+        page
     }
 
     /// Reports a sync of the whole log before the handler writes anything that relies on it. If a
@@ -471,8 +554,7 @@ impl Wal {
         if page_number >= PAGES_MAX {
             return; // A corrupt frame, accepted because checksums are ablated.
         }
-        let page = self.pages.entry_or_default(page_number);
-        page.values.resize(usize::from(ctx.config().keys_per_page), 0);
+        let page = self.page_mut(page_number, ctx);
         if lsn > page.lsn {
             (page.lsn, page.values[slot]) = (lsn, change.value);
         }

@@ -46,7 +46,14 @@ pub(super) fn unsupported_request_errors(
         let message = format!("{protocol} does not support the request `{}`", requested.name());
         let diagnostic =
             Diagnostic::error(Code::NotApplicable, request_span(text, node, requested), message);
-        diagnostic.label("requested here").help(help.clone())
+        let diagnostic = diagnostic.label("requested here").help(help.clone());
+        let factory = registry.protocols().find(|it| it.name() == protocol);
+        if factory.is_some_and(|it| it.requests().iter().any(|known| known.is(requested))) {
+            diagnostic
+                .help(format!("other settings support it; see `splitbrain explain {protocol}`"))
+        } else {
+            diagnostic
+        }
     };
     unsupported.into_iter().map(error_for).collect()
 }
@@ -220,7 +227,13 @@ mod tests {
                 // need an open account (see `event_sourcing/happy_path.ron`).
                 let is_bank = ["EventSourcing", "Cqrs"].contains(&protocol.name());
                 let is_unopened = is_bank && kind == RequestKind::Transfer;
-                if !kind.is(crate::vocabulary::orders::DECIDE_ORDER_REQUEST) && !is_unopened {
+                // The log's transfers and audits need a setting (see `wal/small_transfers.ron`).
+                let is_disabled = protocol.name() == "Wal"
+                    && matches!(kind, RequestKind::Transfer | RequestKind::Audit);
+                if !kind.is(crate::vocabulary::orders::DECIDE_ORDER_REQUEST)
+                    && !is_unopened
+                    && !is_disabled
+                {
                     assert_eq!(
                         is_done,
                         known,

@@ -11,9 +11,9 @@
 //! Facts that repeat another event or carry only a checker's bookkeeping have no event.
 
 use super::patterns::{
-    AddsUp, Arrived, Composed, Credited, Damaged, Dated, Debited, Guessed, Happened, Lags, Leads,
-    LostDisk, Moves, Ordered, RestoreBegins, RestoreEnds, Resumes, RollsBack, Saw, Shows, StoodAt,
-    Took, UndoRefused, Updated,
+    AddsUp, Arrived, CommitLogged, Composed, Credited, Damaged, Dated, Debited, Guessed, Happened,
+    Lags, Leads, LostDisk, Moves, Ordered, RestoreBegins, RestoreEnds, Resumes, RollbackLogged,
+    RollsBack, Saw, Shows, StoodAt, Took, UndoLogged, UndoRefused, UpdateLogged, Updated,
 };
 use crate::engine::events::{
     custom::CustomType as _,
@@ -64,6 +64,12 @@ const SYNCED: DerivedEvent = event(
     "log.synced",
     Fact(FactKind::Synced),
     "A node's log is durable up to a position.",
+    &[("position", 0, Signed)],
+);
+const CORRUPTED: DerivedEvent = event(
+    "log.corrupted",
+    Fact(FactKind::Refuses),
+    "A node found corruption and refuses to serve.",
     &[("position", 0, Signed)],
 );
 const CHANGE_COMMITTED: DerivedEvent = event(
@@ -372,18 +378,53 @@ pub(crate) const WAL: &[DerivedEvent] = &[
         "A node recovered the log up to a position and starts serving.",
         &[("position", 0, Signed)],
     ),
-    event(
-        "log.corrupted",
-        Fact(FactKind::Refuses),
-        "A node found corruption and refuses to serve.",
-        &[("position", 0, Signed)],
-    ),
+    CORRUPTED,
     event(
         "value.recovered",
         Fact(FactKind::Holds),
         "A key has this value after recovery.",
         &[("key", 0, Signed), ("value", 1, Signed)],
     ),
+];
+
+pub(crate) const WAL_TRANSACTIONS: &[DerivedEvent] = &[
+    event(
+        "txn.updated",
+        Custom(UpdateLogged::INFO.kind),
+        "A transaction's update of an account was appended to the log.",
+        &[
+            ("position", 0, Signed),
+            ("op", 1, Signed),
+            ("account", 2, Signed),
+            ("change", 3, Signed),
+        ],
+    ),
+    event(
+        "txn.compensated",
+        Custom(UndoLogged::INFO.kind),
+        "A compensation record was appended to the log.",
+        &[("position", 0, Signed), ("op", 1, Signed), ("undoes", 2, Signed)],
+    ),
+    event(
+        "txn.committed",
+        Custom(CommitLogged::INFO.kind),
+        "A commit record was appended to the log.",
+        &[("position", 0, Signed), ("op", 1, Signed)],
+    ),
+    event(
+        "txn.rolled_back",
+        Custom(RollbackLogged::INFO.kind),
+        "The record that ends a rollback was appended to the log.",
+        &[("position", 0, Signed), ("op", 1, Signed)],
+    ),
+    SYNCED,
+    event(
+        "log.recovered",
+        Fact(FactKind::Recovered),
+        "A node has redone the log up to a position, and starts to undo.",
+        &[("position", 0, Signed)],
+    ),
+    CORRUPTED,
 ];
 
 pub(crate) const PRIMARY_REPLICA: &[DerivedEvent] = &[

@@ -58,6 +58,24 @@ crate::words! {
     /// differently.
     pub struct Damaged { txn: TxnId, participant: NodeId }
 
+    /// A transaction's update of an account was appended to the log.
+    pub struct UpdateLogged { lsn: u64, txn: TxnId, account: u32, delta: i64 }
+
+    /// A compensation record, which undoes the update at the position `undoes`, was appended to the log.
+    pub struct UndoLogged { lsn: u64, txn: TxnId, undoes: u64 }
+
+    /// A transaction's commit record was appended to the log.
+    pub struct CommitLogged { lsn: u64, txn: TxnId }
+
+    /// The record that ends a transaction's rollback was appended to the log.
+    pub struct RollbackLogged { lsn: u64, txn: TxnId }
+
+    /// A node has finished undoing, and starts to serve these balances. All others are 0.
+    pub struct Serves { balances: List<Balance> }
+
+    /// The balance of an account.
+    pub struct Balance { account: u32, value: i64 }
+
     /// A service refused to compensate a step, which stays in effect.
     pub struct UndoRefused { saga: u64, step: u16 }
 

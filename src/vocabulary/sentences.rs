@@ -40,6 +40,7 @@ pub(crate) const BANK: &str = "bank";
 pub(crate) const SOFT_DELETES: &str = "soft_deletes";
 pub(crate) const ORDERS: &str = "orders";
 pub(crate) const SHOP: &str = "shop";
+pub(crate) const UNDO_LOG: &str = "undo_log";
 
 /// Describes a signal without naming its node.
 pub(crate) fn describe_signal(catalog: &Catalog, signal: &Signal) -> String {
@@ -152,6 +153,7 @@ fn describe_fact(catalog: &Catalog, fact: Fact) -> String {
         (BANK, Fact::Publishes { key, event }) => {
             format!("received event {event} of account {key}")
         }
+        (UNDO_LOG, Fact::Recovered(lsn)) => format!("finished its redo at record {lsn}"),
         _ => describe_shared_fact(catalog, fact),
     }
 }
@@ -184,6 +186,7 @@ fn describe_shared_fact(catalog: &Catalog, fact: Fact) -> String {
         Fact::Synced(lsn) => format!("synced its log up to record {lsn}"),
         Fact::Applied(lsn) => format!("applied record {lsn} of the log"),
         Fact::Recovered(lsn) => format!("began serving with its log up to record {lsn}"),
+        Fact::Refuses(0) => "refused to serve: its files are damaged".to_owned(),
         Fact::Refuses(lsn) => {
             format!("refused to serve: it cannot recover record {lsn} of its log")
         }

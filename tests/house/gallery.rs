@@ -492,7 +492,7 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
 ];
 
 /// The studies, with the number of seeds for each.
-const STUDIES: [(&str, u32); 12] = [
+const STUDIES: [(&str, u32); 13] = [
     ("in_doubt_by_downtime", 60),
     ("presumptions_abort", 20),
     ("presumptions_commit", 20),
@@ -500,6 +500,7 @@ const STUDIES: [(&str, u32); 12] = [
     ("quorum_latency", 20),
     ("fsync_policy", 60),
     ("group_commit", 10),
+    ("steal_and_force", 10),
     ("replicas_lost_by_lag", 200),
     ("replicas_throughput", 2),
     ("raft_downtime", 60),

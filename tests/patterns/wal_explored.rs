@@ -119,3 +119,15 @@ fn exploration_finds_a_replayable_violation_when_a_wal_step_is_omitted() {
         }
     }
 }
+
+#[test]
+fn no_crash_splits_a_transfer_unless_a_step_of_undo_is_omitted() {
+    for (ablate, crashes, is_violated) in
+        [("[]", 2, false), (r#"["UndoLosers"]"#, 1, true), (r#"["LogCompensation"]"#, 2, true)]
+    {
+        let plan = scenario("wal/small_transfers", &[("ablate", ablate)]);
+        let report = explore(&plan, (1, crashes, Some(4))).1.report;
+        assert_eq!(report.end == SearchEnd::Violated, is_violated, "{ablate}");
+        assert!(is_violated || report.is_exhausted(), "{ablate}");
+    }
+}

@@ -205,6 +205,33 @@ fn the_wal_tolerates_every_single_fault_unless_an_fsync_is_omitted() {
 
 #[test]
 #[ignore = "slow"]
+fn no_further_crash_splits_a_transfer_even_during_its_undo() {
+    let registry = &Registry::built_in();
+    let broken_recoveries = |ablate| {
+        let plan = &scenario("scenarios/wal/small_transfers.ron", &[("ablate", ablate)]);
+        let catch = &|function: &mut dyn FnMut()| {
+            function();
+            Ok(())
+        };
+        let (seed, returns) = (Seed(1), RestartModes::Later);
+        let params = MatrixParams { registry, plan, seed, operations: 1, returns, pairs: 0, catch };
+        let matrix = matrix(&params, true, &mut |_| {}).unwrap();
+        let is_broken = |verdict: &CellVerdict| {
+            matches!(verdict.grade(&plan.expect), CellGrade::Broken | CellGrade::Unknown)
+        };
+        matrix
+            .all()
+            .filter(|cell| is_broken(&cell.verdict))
+            .map(|cell| cell.id.clone())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(broken_recoveries("[]"), [""; 0]);
+    let broken = broken_recoveries(r#"["LogCompensation"]"#);
+    assert!(!broken.is_empty() && broken.iter().all(|id| id.contains(".recovery")), "{broken:?}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_scenario_exported_for_a_matrix_cell_reproduces_its_verdict() {
     let ablate = r#"["ForceDecision"]"#;
     let plans = [

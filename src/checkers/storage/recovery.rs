@@ -15,6 +15,8 @@
 //! covers a node that recovers its own log; `failover.rs` covers takeover. A response that reaches
 //! its client after the recovery counts like one before it.
 //!
+//! A log with transactions has other properties, which `recovery/transactions.rs` checks.
+//!
 //! Reading values back would miss lost writes to registers that were later overwritten.
 //!
 //! Limits: the `Holds` facts directly after `Recovered` are taken as the node's entire state,
@@ -30,18 +32,22 @@ use crate::checkers::{
         wording::witness,
     },
 };
+use crate::vocabulary::sentences::UNDO_LOG;
 use std::sync::Arc;
 
 // The other log checkers reuse these scans.
 pub(in crate::checkers) mod recheck;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 const PREFIX: &str = "recovery.prefix";
 const ACKNOWLEDGED: &str = "recovery.acknowledged";
 const READ: &str = "recovery.read";
 const IDEMPOTENT: &str = "recovery.idempotent";
 const REFUSAL: &str = "recovery.refusal";
+const ATOMIC: &str = "recovery.atomic";
+/// The properties of a log without transactions.
 const PROPERTIES: [&str; 5] = [PREFIX, ACKNOWLEDGED, READ, IDEMPOTENT, REFUSAL];
 const ARIES: &str = "Mohan and others 1992, ARIES";
 
@@ -84,20 +90,21 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
             exercised_by: "refusals to serve, and recoveries of a log with unsynced records",
             source: "Prabhakaran and others 2005, IRON File Systems",
         },
+        PropertyInfo {
+            name: ATOMIC,
+            demands: "after a recovery each acknowledged transaction remains, each other one \
+                      remains wholly or not at all, and none twice; no audit sees a part of one",
+            exercised_by: "recoveries of a log with transactions, for which this property replaces \
+                           `prefix`, `acknowledged` and `read`",
+            source: ARIES,
+        },
     ],
     build: |text, named, catalog| {
         named.decode::<NoSettings>(text)?;
-        Ok(Box::new(Recovery {
-            catalog: Arc::clone(catalog),
-            log: AuthoritativeLog::default(),
-            current: None,
-            previous: None,
-            refused: ByNode::default(),
-            synced_lsn: ByNode::default(),
-            violations: Default::default(),
-            exercised: [0; 5],
-            is_undecided: [false; 5],
-        }))
+        Ok(match catalog.terms {
+            UNDO_LOG => Box::new(transactions::TransactionRecovery::new(catalog)),
+            _ => Box::new(Recovery::new(catalog)),
+        })
     },
 };
 
@@ -210,10 +217,11 @@ impl Checker for Recovery {
     }
 
     fn premises(&self, property: &str) -> &'static [Premise] {
-        match property {
-            IDEMPOTENT => &[Premise::Restart, Premise::SecondRestart],
-            _ => &[Premise::Restart],
-        }
+        premises(property)
+    }
+
+    fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
+        Some(&ENTRY.properties[..PROPERTIES.len()])
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
@@ -263,6 +271,13 @@ impl Checker for Recovery {
     }
 }
 
+fn premises(property: &str) -> &'static [Premise] {
+    match property {
+        IDEMPOTENT => &[Premise::Restart, Premise::SecondRestart],
+        _ => &[Premise::Restart],
+    }
+}
+
 // Checking.
 
 fn property_slot(property: &str) -> usize {
@@ -270,6 +285,20 @@ fn property_slot(property: &str) -> usize {
 }
 
 impl Recovery {
+    fn new(catalog: &Arc<Catalog>) -> Self {
+        Self {
+            catalog: Arc::clone(catalog),
+            log: AuthoritativeLog::default(),
+            current: None,
+            previous: None,
+            refused: ByNode::default(),
+            synced_lsn: ByNode::default(),
+            violations: Default::default(),
+            exercised: [0; 5],
+            is_undecided: [false; 5],
+        }
+    }
+
     fn count_exercise(&mut self, property: &str, is_exercised: bool) {
         self.exercised[property_slot(property)] += u64::from(is_exercised);
     }

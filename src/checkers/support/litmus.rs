@@ -181,6 +181,8 @@ pub(crate) fn to_timed_signals(trace: &[(u64, SignalKind)]) -> Vec<Signal> {
 pub(crate) struct CheckCase<'a> {
     pub(crate) check: &'a str,
     pub(crate) settings: &'a str,
+    /// The protocol's terms, by which a check can choose its properties.
+    pub(crate) terms: &'static str,
     pub(crate) end: Time,
     pub(crate) outcome: StopReason,
     pub(crate) waiting: Vec<(NodeId, String)>,
@@ -191,6 +193,7 @@ impl<'a> CheckCase<'a> {
         Self {
             check,
             settings: "()",
+            terms: "",
             end: Time::from_secs(1),
             outcome: StopReason::Finished,
             waiting: Vec::new(),
@@ -199,6 +202,7 @@ impl<'a> CheckCase<'a> {
 
     fn build(&self) -> Box<dyn Checker> {
         let mut catalog = Catalog::named(&["c", "p1", "p2", "p3"]);
+        catalog.terms = self.terms;
         // A register's only replicas are the nodes that report it.
         catalog.placement = Some(crate::engine::events::facts::Placement::full(0));
         // Only the boots of real servers exercise `no_exits`.
@@ -349,7 +353,9 @@ fn every_check_reports_its_properties_in_order_and_an_empty_run_exercises_none()
     for entry in built_in_definitions() {
         let results = CheckCase::of(entry.name).results(&[]);
         let names: Vec<_> = results.iter().map(|result| result.property).collect();
-        let listed: Vec<_> = entry.properties.iter().map(|info| info.name).collect();
+        let configured = CheckCase::of(entry.name).build().configured_properties();
+        let listed: Vec<_> =
+            configured.unwrap_or(entry.properties).iter().map(|info| info.name).collect();
         assert_eq!(names, listed);
         assert!(results.iter().all(|result| result.verdict == Verdict::NotExercised));
     }

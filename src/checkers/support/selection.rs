@@ -19,7 +19,7 @@ use crate::{
             source::{SyntaxNode, SyntaxTree},
         },
     },
-    checkers::{Finding, UnmetObligations, prelude::*},
+    checkers::{Finding, UnmetObligations, prelude::*, services::serial},
     engine::events::invariants::InvariantStatus,
 };
 use std::{any::Any, sync::Arc};
@@ -46,6 +46,14 @@ impl CheckEntry {
         let added = configured.iter().filter(|info| !has(self.properties, info.name));
         let known: Vec<_> = self.properties.iter().chain(added).copied().collect();
         let names = selected(&known, text, named)?.unwrap_or_else(|| names_of(configured));
+        // The properties of `Serial` depend on the schedule, which a search varies.
+        let absent = names.iter().find(|name| !has(configured, name));
+        if let Some(absent) = absent.filter(|_| self.name != serial::ENTRY.name) {
+            let message = format!("`{absent}` is not checked with this protocol's settings");
+            let error = Diagnostic::error(Code::BadSetting, named.name_span, message);
+            let help = format!("choose from {}", names_of(configured).join(", "));
+            return Err(vec![error.label("selected here").help(help)]);
+        }
         let kept = configured.iter().filter(|info| names.contains(&info.name));
         Ok(restrict(checker, intern_list(kept.copied().collect())))
     }

@@ -63,6 +63,8 @@ pub struct Declarations {
     pub(crate) labels: [Option<Vec<String>>; 3],
     /// The custom types of the protocol that these settings never emit.
     pub(crate) unused_types: Vec<&'static CustomTypeInfo>,
+    /// The requests that these settings support, if they are fewer than `Protocol::UNDERSTANDS`.
+    pub(crate) requests: Option<&'static [RequestKind]>,
     /// Whether any node runs in the user's program.
     pub(crate) runs_program: bool,
     /// The user's program, if its file calls are traced.

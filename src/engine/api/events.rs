@@ -5,7 +5,7 @@
 
 use super::context::Ctx;
 use crate::engine::{
-    events::{facts::Facts, named::EventValue},
+    events::{custom::CustomType, facts::Facts, named::EventValue},
     faults::crash_point_max,
     prelude::*,
 };
@@ -21,8 +21,24 @@ impl<P: Protocol> Ctx<'_, P> {
     /// node has emitted facts under that key before: every new leader reports the committed entries
     /// of a replicated log, because it cannot know which its predecessor reported.
     pub(crate) fn emit_facts(&mut self, key: Option<u64>, describe: impl FnOnce(&mut Facts)) {
-        let me = self.me();
         let is_immediate = self.begin_nonblocking_effect();
+        self.emit_or_defer(is_immediate, key, describe);
+    }
+
+    /// Emits a fact about the handler's next write to a file. Like that write, it does not wait for
+    /// an earlier handler's grouped sync.
+    pub(crate) fn emit_before_write(&mut self, fact: &impl CustomType) {
+        let is_immediate = self.begin_file_effect();
+        self.emit_or_defer(is_immediate, None, |facts| facts.emit_custom(fact));
+    }
+
+    fn emit_or_defer(
+        &mut self,
+        is_immediate: bool,
+        key: Option<u64>,
+        describe: impl FnOnce(&mut Facts),
+    ) {
+        let me = self.me();
         let mut facts = self.core().observer.take_fact_buffer();
         describe(&mut facts);
         if is_immediate {

@@ -166,19 +166,30 @@ pub(crate) enum Work {
     Replica(ReplicaChange),
     /// A step of a saga has ended with an event that its node must publish.
     Announced(Box<Announcement>),
-    /// A recovery has loaded the checkpoint at this position of a write-ahead log, and has replayed
-    /// the records after it, up to `last`.
-    Replayed {
-        checkpoint: u64,
-        last: u64,
-        /// If it has ignored the rest of the log: the last intact record there, or else `last`.
-        truncated: Option<u64>,
-    },
+    /// A recovery has read a write-ahead log.
+    Replayed(Box<Replay>),
     /// A poll for changed rows: a predicate in the past tense, and the keys that it found.
     Polled {
         text: String,
         keys: Vec<u32>,
     },
+}
+
+/// What a recovery has made of a write-ahead log. Positions count from 1.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Replay {
+    /// The position of the checkpoint that it has loaded.
+    pub(crate) checkpoint: u64,
+    /// The last record that it has kept.
+    pub(crate) last: u64,
+    /// If it has ignored the rest of the log: the last intact record there, or else `last`.
+    pub(crate) truncated: Option<u64>,
+    /// The records before `last` that it has not replayed, although a page may lack them.
+    pub(crate) skipped: Vec<std::ops::RangeInclusive<u64>>,
+    /// The damage in spite of which it has continued.
+    pub(crate) damage: Option<String>,
+    /// If the log has transactions, those without an end.
+    pub(crate) losers: Option<Vec<crate::base::ids::TxnId>>,
 }
 
 impl Work {

@@ -155,14 +155,9 @@ impl Catalog {
         let is_users = is_users || is_engine;
         let mut words = custom_types(P::UNDERSTANDS, P::WORDS);
         words.retain(|info| !declared.unused_types.contains(info));
+        let requests = declared.requests.unwrap_or(P::UNDERSTANDS);
         let catalog = Self::new(P::topology(config), labels, P::Step::ALL, declared);
-        Self {
-            requests: P::UNDERSTANDS,
-            words,
-            invariants: invariants_of::<P>(),
-            is_users,
-            ..catalog
-        }
+        Self { requests, words, invariants: invariants_of::<P>(), is_users, ..catalog }
     }
 
     fn new(

@@ -491,7 +491,7 @@ impl Core {
         let is_reading = runtime.parked.iter().any(|it| matches!(it.waits_for, AsyncJob::Read(_)))
             || runtime.deferred.iter().any(|effect| matches!(effect, Effect::ReadFile(..)));
         let is_replay =
-            |note: &WorkNote| note.node == node && matches!(note.work, Work::Replayed { .. });
+            |note: &WorkNote| note.node == node && matches!(note.work, Work::Replayed(_));
         if is_reading
             && let Some(index) = notes.iter().rposition(is_replay)
             && runtime.notes_at_last_crash <= index

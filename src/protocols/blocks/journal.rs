@@ -34,8 +34,8 @@ use crate::{
 use frame::{Frame, Kind};
 use serde::Serialize;
 
-pub(crate) use recovery::Survey;
 pub use recovery::{Entry, RecoveredLog, Segment, read};
+pub(crate) use recovery::{Survey, read_runs};
 
 mod frame;
 
@@ -122,6 +122,22 @@ impl Journal {
         if journal.segments.is_empty() {
             journal.begin_segment(1, steps, ctx);
         }
+        journal
+    }
+
+    /// Replaces the segments by an empty log that continues after `last`.
+    pub(crate) fn replace<P: Protocol>(
+        segments: &[Segment],
+        last: Lsn,
+        steps: Steps<P::Step>,
+        ctx: &mut Ctx<'_, P>,
+    ) -> Self {
+        let mut journal = Self { last, synced: last, ..Self::default() };
+        journal.begin_segment(segments.last().map_or(1, |it| it.number + 1), steps, ctx);
+        for segment in segments {
+            ctx.remove_file(segment_file(segment.number));
+        }
+        ctx.sync_directory(steps.names);
         journal
     }
 

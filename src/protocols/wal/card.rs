@@ -7,7 +7,7 @@
 //!
 //! Durability is read from the disk, not from the node, which a lying sync can mislead.
 
-use super::{Role, Wal, pages::Change};
+use super::{Role, Wal, pages::Change, records::TxnRecord};
 use crate::{
     base::ids::Lsn,
     engine::api::card::{Card, CardCell, CardContext, Tone},
@@ -20,7 +20,11 @@ pub(super) fn of(node: &Wal, context: &CardContext<'_, Wal>) -> Card {
     let mut cells: Vec<CardCell> = Vec::new();
     for entry in &log.entries {
         let tone = if entry.lsn > durable { Tone::Active } else { Tone::Good };
-        cells.push(cell(entry).tone(tone).tentative(entry.lsn > durable));
+        cells.push(
+            cell(entry, context.config().transactions.is_some())
+                .tone(tone)
+                .tentative(entry.lsn > durable),
+        );
     }
     let mut card = Card::new();
     if context.is_down() || matches!(node.role, Role::RecoveryFailed(_)) {
@@ -32,6 +36,14 @@ pub(super) fn of(node: &Wal, context: &CardContext<'_, Wal>) -> Card {
         let (role, tone) = role(&node.role);
         let held = node.pending_responses.len();
         card = card.role(role, tone).field("responses held back", held.to_string());
+        if let Some(table) = &node.transactions {
+            let open: Vec<String> = table.open.keys().map(ToString::to_string).collect();
+            let dirty = node.pages.values().filter(|page| page.is_dirty()).count();
+            let name = if node.role == Role::Undoing { "losers" } else { "open" };
+            card =
+                card.field(name, if open.is_empty() { "none".to_owned() } else { open.join(", ") });
+            card = card.field("changed pages in memory", dirty.to_string());
+        }
     }
     card.strip("log (dashed: not synced)", cells)
 }
@@ -71,12 +83,23 @@ fn role(role: &Role) -> (&'static str, Tone) {
         Role::AwaitingLease => ("awaiting lease", Tone::Warning),
         Role::Standby => ("standby", Tone::Plain),
         Role::Promoted => ("promoted", Tone::Active),
+        Role::Undoing => ("undoing", Tone::Warning),
         Role::Deposed => ("deposed", Tone::Muted),
         Role::RecoveryFailed(_) => ("recovery failed", Tone::Bad),
     }
 }
 
-fn cell(entry: &Entry) -> CardCell {
-    let Change { key, value } = Change::decode(&entry.payload);
-    CardCell::new(format!("k{key}={value}")).caption(entry.lsn.0.to_string())
+fn cell(entry: &Entry, has_transactions: bool) -> CardCell {
+    let text = if has_transactions {
+        match TxnRecord::decode(&entry.payload) {
+            TxnRecord::Update { txn, account, delta } => format!("{txn} a{account}{delta:+}"),
+            TxnRecord::Compensation { txn, undoes, .. } => format!("{txn} undo {}", undoes.0),
+            TxnRecord::Commit(txn) => format!("{txn} commit"),
+            TxnRecord::Rollback(txn) => format!("{txn} abort"),
+        }
+    } else {
+        let Change { key, value } = Change::decode(&entry.payload);
+        format!("k{key}={value}")
+    };
+    CardCell::new(text).caption(entry.lsn.0.to_string())
 }

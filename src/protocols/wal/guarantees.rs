@@ -7,7 +7,8 @@
 //! `tests/patterns/guarantees.rs` checks them under random settings and faults.
 
 use super::settings::{
-    Acknowledge, Config, FailoverMode, STANDBY, SealPolicy, Standby, StandbyReads,
+    Acknowledge, Config, DamagePolicy, FailoverMode, RedoStart, STANDBY, SealPolicy, Standby,
+    StandbyReads,
 };
 use crate::{
     engine::api::guarantees::{
@@ -24,6 +25,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
         "recovery.read",
         "recovery.idempotent",
         "recovery.refusal",
+        "recovery.atomic",
         "shipping.durable_first",
         "shipping.order",
         "linearizable",
@@ -38,6 +40,33 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 faults: &[],
                 why: "The log shipping properties apply only with a standby.",
                 shown: ViolationEvidence::Never("Without one, no run can violate them."),
+            },
+        ),
+        (
+            |config| config.transactions.is_none(),
+            Exception {
+                breaks: &["recovery.atomic"],
+                settings: "transactions: None",
+                faults: &[],
+                why: "Atomicity applies only to transactions.",
+                shown: ViolationEvidence::Never("Without them, it is not checked."),
+            },
+        ),
+        (
+            |config| config.transactions.is_some(),
+            Exception {
+                breaks: &[
+                    "recovery.prefix",
+                    "recovery.acknowledged",
+                    "recovery.read",
+                    "linearizable",
+                ],
+                settings: "transactions: (…)",
+                faults: &[],
+                why: "These properties apply only to reads and writes of single keys.",
+                shown: ViolationEvidence::Never(
+                    "With transactions, `recovery.atomic` takes their place.",
+                ),
             },
         ),
         (
@@ -227,6 +256,116 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                     "wal/a_change_is_seen_after_its_sync_failed@1",
                 ],
             ),
+        ),
+        (
+            |config| config.transactions.is_some(),
+            Exception {
+                breaks: &["recovery.atomic"],
+                settings: "transactions: (…)",
+                faults: &["Wipe", "Lies", FAILED_SYNC_READ_AS_NEW],
+                why: "A disk that loses synced data loses committed transactions.",
+                shown: ViolationEvidence::By(&["wal/a_lying_sync_loses_a_transfer@1"]),
+            },
+        ),
+        (
+            |config| config.transactions.is_some() && config.seal != SealPolicy::BeforeAcknowledge,
+            Exception {
+                breaks: &["recovery.atomic"],
+                settings: "transactions: (…), seal: Never or WhenIdle(…)",
+                faults: &["Rots"],
+                why: "Until a commit record is sealed, recovery mistakes bit rot in it for a torn \
+                      write.",
+                shown: ViolationEvidence::By(&["wal/rot_in_a_commit_record@1"]),
+            },
+        ),
+        (
+            |config| {
+                config.transactions.is_some()
+                    && matches!(config.acknowledge, Acknowledge::Interval(_) | Acknowledge::Never)
+            },
+            Exception {
+                breaks: &["recovery.atomic"],
+                settings: "transactions: (…), acknowledge: Interval(…) or Never",
+                faults: &["Crash", "FailForce"],
+                why: "A transfer is acknowledged before its commit record is synced.",
+                shown: ViolationEvidence::By(&["wal/a_commit_is_acknowledged_early@1"]),
+            },
+        ),
+        (
+            |config| config.damage != DamagePolicy::Refuse,
+            Exception {
+                breaks: &[
+                    "recovery.prefix",
+                    "recovery.acknowledged",
+                    "recovery.read",
+                    "recovery.idempotent",
+                    "recovery.atomic",
+                    "linearizable",
+                ],
+                settings: "damage: Truncate or Skip",
+                faults: &["Rots", "Misdirects"],
+                why: "Recovery discards records that were durable, and keeps the pages that have \
+                      some of them.",
+                shown: ViolationEvidence::By(&[
+                    "wal/truncating_at_damage_loses_writes@1",
+                    "wal/skipping_damage_leaves_a_hole@1",
+                    "wal/truncating_at_damage_takes_back_a_recovery@1",
+                    "wal/truncating_at_damage_splits_a_transfer@1",
+                ]),
+            },
+        ),
+        (
+            |config| config.damage != DamagePolicy::Refuse,
+            Exception {
+                breaks: &["recovery.prefix"],
+                settings: "damage: Truncate or Skip",
+                faults: &["Wipe", "Lies", FAILED_SYNC_READ_AS_NEW],
+                why: "Recovery serves pages that are ahead of the log.",
+                shown: ViolationEvidence::By(&["wal/a_lying_sync_leaves_pages_ahead@1"]),
+            },
+        ),
+        (
+            |config| config.redo_from != RedoStart::CheckpointBegin,
+            Exception {
+                breaks: &[
+                    "recovery.prefix",
+                    "recovery.acknowledged",
+                    "recovery.read",
+                    "recovery.idempotent",
+                    "recovery.atomic",
+                    "linearizable",
+                ],
+                settings: "redo_from: CheckpointEnd or LastSegment",
+                faults: &["Crash", "FailForce"],
+                why: "Recovery skips records that no page has.",
+                shown: ViolationEvidence::By(&[
+                    "wal/redo_starts_at_the_end_of_the_checkpoint@1",
+                    "wal/redo_reads_only_the_last_segment@1",
+                    "wal/a_late_redo_splits_a_transfer@1",
+                    "wal/a_late_redo_forgets_an_undo@1",
+                ]),
+            },
+        ),
+        (
+            |config| config.redo_from != RedoStart::CheckpointBegin && config.page_sectors > 1,
+            Exception {
+                breaks: &["progress"],
+                settings: "redo_from: CheckpointEnd or LastSegment, page_sectors: more than 1",
+                faults: &["Crash", "FailForce"],
+                why: "Recovery skips the image of a torn page.",
+                shown: ViolationEvidence::By(&["wal/a_late_redo_misses_a_page_image@1"]),
+            },
+        ),
+        (
+            |config| config.transactions.is_some(),
+            Exception {
+                breaks: &["recovery.atomic"],
+                settings: "transactions: (…)",
+                faults: &[CLIENT_RETRIES],
+                why: "The server does not remember finished requests, so a retried transfer can \
+                      commit twice.",
+                shown: ViolationEvidence::By(&["wal/a_retried_transfer_commits_twice@1"]),
+            },
         ),
     ],
 };

@@ -1,20 +1,24 @@
 //! The on-disk formats of pages, checkpoints and logged changes.
 //!
 //! ```text
-//!   pages        one sector each:  checksum · number · LSN of its latest change · values …
-//!   checkpoint   checksum · count · redo LSN · (page number · LSN as written) …
-//!   log          the payload of a frame:  key · value
+//!   pages        in each sector:  checksum · number · LSN of the page's latest change · values …
+//!   checkpoint   checksum · count · redo LSN · (page number · LSN as written) … · open transactions
+//!   log          the payload of a frame:  key · value, and perhaps the image of its page
 //! ```
 //!
-//! Sector writes are atomic, so a page cannot tear. A lost or misdirected write can still leave a
-//! stale page or the wrong one. The checkpoint therefore records each page's LSN as written. A page
+//! Sector writes are atomic, so only a page of several sectors can tear, and then their LSNs differ.
+//! The values are dealt to the sectors in turn. A lost or misdirected write can leave a stale page
+//! or the wrong one. The checkpoint therefore records each page's LSN as written. A page
 //! may be newer, if the next checkpoint has started, but never older. A checksum over all pages
 //! would not allow newer ones.
 //!
 //! Limits: a damaged page is not rebuilt from older segments, even where they are still there.
 
 use crate::{
-    base::{debug_text::debug_text, ids::Lsn},
+    base::{
+        debug_text::debug_text,
+        ids::{Lsn, TxnId},
+    },
     engine::storage::disk::SECTOR_BYTES,
     engine::storage::outcome::WriteName,
     protocols::{blocks::journal::Verify, prelude::*},
@@ -23,6 +27,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 
 const HEADER_BYTES: usize = 16;
+
+pub(super) const CHANGE_BYTES: usize = 12;
 
 /// A page in memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -42,6 +48,8 @@ pub(super) enum DecodeError {
     BadChecksum,
     /// The sector holds the page with this number instead.
     WrongPage(u32),
+    /// The page's sectors are from different writes.
+    Torn,
 }
 
 /// A logged write of one key.
@@ -67,6 +75,7 @@ impl RecoveryError {
     pub(super) fn from_decode_error(subject: impl Display, error: DecodeError) -> Self {
         let reason = match error {
             DecodeError::BadChecksum => format!("{subject} has an invalid checksum"),
+            DecodeError::Torn => format!("{subject} is torn"),
             DecodeError::WrongPage(other) => {
                 format!("a misdirected write put page {other} in place of {subject}")
             }
@@ -76,7 +85,7 @@ impl RecoveryError {
 }
 
 impl Change {
-    pub(super) fn encode(self) -> [u8; 12] {
+    pub(super) fn encode(self) -> [u8; CHANGE_BYTES] {
         let both = u128::from(self.value as u64) << 32 | u128::from(self.key);
         std::array::from_fn(|index| both.to_le_bytes()[index])
     }
@@ -94,39 +103,84 @@ impl Page {
         self.lsn > self.flushed_lsn
     }
 
-    /// Encodes the page as one sector.
-    pub(super) fn encode(&self, number: u32) -> List<u8> {
-        let mut bytes = List::from([0; 4]);
-        bytes.extend(number.to_le_bytes());
-        bytes.extend(u64::from(self.lsn.0).to_le_bytes());
-        bytes.extend(self.values.iter().flat_map(|value| value.to_le_bytes()));
-        assert!(bytes.len() <= SECTOR_BYTES, "the settings bound how many keys share a page");
-        bytes.resize(SECTOR_BYTES, 0);
-        write_checksum(&mut bytes);
+    pub(super) fn encode(&self, number: u32, sectors: usize) -> List<u8> {
+        let mut bytes = List::new();
+        for sector in 0..sectors {
+            let start = bytes.len();
+            bytes.extend([0; 4]);
+            bytes.extend(number.to_le_bytes());
+            bytes.extend(u64::from(self.lsn.0).to_le_bytes());
+            let values = self.values.iter().skip(sector).step_by(sectors);
+            bytes.extend(values.flat_map(|value| value.to_le_bytes()));
+            assert!(
+                bytes.len() <= start + SECTOR_BYTES,
+                "the settings bound how many keys share a page"
+            );
+            bytes.resize(start + SECTOR_BYTES, 0);
+            write_checksum(&mut bytes[start..]);
+        }
         bytes
     }
 
-    /// Decodes a sector. Returns `None` if it was never written.
+    /// Decodes a page. Returns `None` if it was never written. The file may end within it.
     pub(super) fn decode(
         bytes: &[u8],
         number: u32,
         keys: u16,
+        sectors: usize,
         verify: Verify,
     ) -> Result<Option<Self>, DecodeError> {
-        if bytes.iter().all(|&byte| byte == 0) {
+        if is_unwritten(bytes) {
             return Ok(None);
         }
-        if verify != Verify::Nothing && !has_valid_checksum(bytes) {
-            return Err(DecodeError::BadChecksum);
+        let lsn = ByteReader(bytes.get(8..).unwrap_or_default()).next_lsn();
+        let mut page = Self { lsn, flushed_lsn: lsn, values: List::new() };
+        page.values.resize(keys.into(), 0);
+        let mut chunks = bytes.chunks(SECTOR_BYTES);
+        for index in 0..sectors {
+            let sector = chunks.next().unwrap_or_default();
+            if verify != Verify::Nothing {
+                verify_sector(sector, number, lsn)?;
+            }
+            let mut reader = ByteReader(sector.get(HEADER_BYTES..).unwrap_or_default());
+            for value in page.values.iter_mut().skip(index).step_by(sectors) {
+                *value = reader.next_u64() as i64;
+            }
         }
-        let mut reader = ByteReader(&bytes[4..]);
-        let found = reader.next_u32();
-        if verify != Verify::Nothing && found != number {
-            return Err(DecodeError::WrongPage(found));
-        }
-        let lsn = reader.next_lsn();
+        Ok(Some(page))
+    }
+
+    /// Returns the page with a change, as the log stores it.
+    pub(super) fn image_with(&self, changed_slot: usize, value: i64) -> impl Iterator<Item = u8> {
+        let values = self.values.iter().enumerate();
+        values.flat_map(move |(slot, old)| {
+            if slot == changed_slot { value } else { *old }.to_le_bytes()
+        })
+    }
+
+    pub(super) fn from_image(image: &[u8], lsn: Lsn, keys: u16) -> Self {
+        let mut reader = ByteReader(image);
         let values = (0..keys).map(|_| reader.next_u64() as i64).collect();
-        Ok(Some(Self { lsn, flushed_lsn: lsn, values }))
+        Self { lsn, flushed_lsn: Lsn(0), values }
+    }
+}
+
+fn is_unwritten(bytes: &[u8]) -> bool {
+    bytes.iter().all(|&byte| byte == 0)
+}
+
+fn verify_sector(sector: &[u8], number: u32, lsn: Lsn) -> Result<(), DecodeError> {
+    if is_unwritten(sector) {
+        return Err(DecodeError::Torn);
+    }
+    if !has_valid_checksum(sector) {
+        return Err(DecodeError::BadChecksum);
+    }
+    let mut reader = ByteReader(&sector[4..]);
+    match (reader.next_u32(), reader.next_lsn()) {
+        (found, _) if found != number => Err(DecodeError::WrongPage(found)),
+        (_, found) if found != lsn => Err(DecodeError::Torn),
+        _ => Ok(()),
     }
 }
 
@@ -137,6 +191,8 @@ pub(super) struct Checkpoint {
     pub(super) redo_lsn: Lsn,
     /// Each page that was ever written, with the LSN of its latest change.
     pub(super) pages: List<(u32, Lsn)>,
+    /// Each transaction that was open at `redo_lsn`, with the LSN of its first record.
+    pub(super) open: List<(TxnId, Lsn)>,
 }
 
 impl Checkpoint {
@@ -145,6 +201,7 @@ impl Checkpoint {
         Self {
             redo_lsn,
             pages: written.map(|(number, page)| (*number, page.flushed_lsn)).collect(),
+            open: List::new(),
         }
     }
 
@@ -152,7 +209,8 @@ impl Checkpoint {
         let mut bytes = List::from([0; 4]);
         bytes.extend((self.pages.len() as u32).to_le_bytes());
         bytes.extend(u64::from(self.redo_lsn.0).to_le_bytes());
-        for (number, lsn) in &self.pages {
+        let open = self.open.iter().map(|(txn, lsn)| (txn.0, *lsn));
+        for (number, lsn) in self.pages.iter().copied().chain(open) {
             bytes.extend(number.to_le_bytes());
             bytes.extend(u64::from(lsn.0).to_le_bytes());
         }
@@ -172,7 +230,11 @@ impl Checkpoint {
         let count = reader.next_u32();
         let redo_lsn = reader.next_lsn();
         let pages = (0..count).map(|_| (reader.next_u32(), reader.next_lsn())).collect();
-        Ok(Self { redo_lsn, pages })
+        let mut open = List::new();
+        while !reader.0.is_empty() {
+            open.push((TxnId(reader.next_u32()), reader.next_lsn()));
+        }
+        Ok(Self { redo_lsn, pages, open })
     }
 }
 
@@ -186,7 +248,7 @@ fn has_valid_checksum(bytes: &[u8]) -> bool {
 }
 
 /// Reads little-endian integers, padding with zeros past the end.
-struct ByteReader<'a>(&'a [u8]);
+pub(super) struct ByteReader<'a>(pub(super) &'a [u8]);
 
 impl ByteReader<'_> {
     fn take<const N: usize>(&mut self) -> [u8; N] {
@@ -197,11 +259,11 @@ impl ByteReader<'_> {
         buffer
     }
 
-    fn next_u32(&mut self) -> u32 {
+    pub(super) fn next_u32(&mut self) -> u32 {
         u32::from_le_bytes(self.take())
     }
 
-    fn next_u64(&mut self) -> u64 {
+    pub(super) fn next_u64(&mut self) -> u64 {
         u64::from_le_bytes(self.take())
     }
 
@@ -214,7 +276,7 @@ impl ByteReader<'_> {
 pub(super) fn name_write(file: super::FileName, offset: u32, bytes: &[u8]) -> Option<WriteName> {
     match file {
         super::PAGE_FILE => {
-            let number = offset / SECTOR_BYTES as u32;
+            let number = offset / bytes.len().max(SECTOR_BYTES) as u32;
             Some(WriteName::Numbered { noun: "page", plural: "pages", number })
         }
         super::CHECKPOINT_TMP_FILE => Some(WriteName::Single("the checkpoint")),
@@ -229,24 +291,40 @@ mod tests {
     #[test]
     fn a_page_is_read_back_where_it_was_written_and_nowhere_else() {
         let page = Page { lsn: Lsn(7), flushed_lsn: Lsn(7), values: [5, 0, -3].into() };
-        let bytes = page.encode(4);
-        assert_eq!(Page::decode(&bytes, 4, 3, Verify::Chained), Ok(Some(page)));
-        assert_eq!(Page::decode(&bytes, 5, 3, Verify::Chained), Err(DecodeError::WrongPage(4)));
-        assert_eq!(Page::decode(&[0; SECTOR_BYTES], 5, 3, Verify::Chained), Ok(None));
+        let bytes = page.encode(4, 1);
+        assert_eq!(Page::decode(&bytes, 4, 3, 1, Verify::Chained), Ok(Some(page)));
+        assert_eq!(Page::decode(&bytes, 5, 3, 1, Verify::Chained), Err(DecodeError::WrongPage(4)));
+        assert_eq!(Page::decode(&[0; SECTOR_BYTES], 5, 3, 1, Verify::Chained), Ok(None));
+    }
+
+    #[test]
+    fn a_page_with_sectors_of_two_writes_is_torn() {
+        let old = Page { lsn: Lsn(7), flushed_lsn: Lsn(7), values: [5, 6, 7].into() };
+        let new = Page { lsn: Lsn(8), ..old.clone() }.encode(4, 2);
+        let decode = |bytes: &[u8]| Page::decode(bytes, 4, 3, 2, Verify::Chained);
+        let mut bytes = old.encode(4, 2);
+        assert_eq!(decode(&bytes), Ok(Some(old)));
+        assert_eq!(decode(&bytes[..SECTOR_BYTES]), Err(DecodeError::Torn));
+        bytes[SECTOR_BYTES..].copy_from_slice(&new[SECTOR_BYTES..]);
+        assert_eq!(decode(&bytes), Err(DecodeError::Torn));
     }
 
     #[test]
     fn every_flipped_bit_of_a_page_or_checkpoint_is_detected() {
         let page = Page { lsn: Lsn(7), flushed_lsn: Lsn(7), values: [5].into() };
-        let checkpoint = Checkpoint { redo_lsn: Lsn(6), pages: [(4, Lsn(7)), (9, Lsn(2))].into() };
-        let page = page.encode(4);
+        let checkpoint = Checkpoint {
+            redo_lsn: Lsn(6),
+            pages: [(4, Lsn(7)), (9, Lsn(2))].into(),
+            open: [(TxnId(3), Lsn(5))].into(),
+        };
+        let page = page.encode(4, 1);
         let encoded = checkpoint.encode();
         assert_eq!(Checkpoint::decode(&encoded), Ok(checkpoint));
         for bit in 0..page.len() * 8 {
             let mut page = page.clone();
             page[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(
-                Page::decode(&page, 4, 1, Verify::Chained),
+                Page::decode(&page, 4, 1, 1, Verify::Chained),
                 Err(DecodeError::BadChecksum),
                 "bit {bit}"
             );

@@ -38,6 +38,52 @@ crate::settings! {
         pub standby_reads: StandbyReads,
         /// How long to wait for an acknowledgement before log records are sent again.
         pub ship_interval: Duration => Bounds::LONGER_THAN_NOTHING,
+        /// If set, the server runs transfers and audits as transactions, instead of reads and writes.
+        pub transactions: Option<Transactions>,
+        /// What recovery does if the log is corrupt, or does not cover the checkpoint and the pages.
+        pub damage: DamagePolicy,
+        /// The record at which recovery starts to replay the log, unless that is damaged.
+        pub redo_from: RedoStart,
+        /// The size of a page in sectors. A crash can tear a page that has more than one.
+        pub page_sectors: u16 => Bounds::from(1).to(PAGE_SECTORS_MAX as i128),
+    }
+
+    /// How transactions use the buffer pool.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct Transactions {
+        /// Whether a page may be written while it has an uncommitted change.
+        pub steal: bool,
+        /// Whether a commit writes and syncs its pages before it is acknowledged.
+        pub force: bool,
+        /// The number of changed pages that may stay in memory. Beyond it, the oldest are written.
+        pub buffer_pages: u16,
+        /// The time between the two updates of a transfer, and between two steps of an undo.
+        pub think: Duration,
+    }
+
+    /// What recovery does if the log is corrupt, or does not cover the checkpoint and the pages.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum DamagePolicy {
+        /// Refuses to serve.
+        Refuse,
+        /// Discards the log from the damage on.
+        Truncate,
+        /// Discards the rest of the damaged segment, and continues with the next.
+        Skip,
+    }
+
+    /// The record at which recovery starts to replay the log.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub enum RedoStart {
+        /// The first one after the last checkpoint began.
+        CheckpointBegin,
+        /// The first one after the last checkpoint ended.
+        CheckpointEnd,
+        /// The first one of the newest segment.
+        LastSegment,
     }
 
     /// When a write is acknowledged.
@@ -131,6 +177,15 @@ pub(super) const STANDBY: NodeId = NodeId(1);
 /// The number of keys that fit in a sector with the page header.
 pub(super) const KEYS_PER_PAGE_MAX: u16 = 60;
 
+/// The size of the largest page: 8 KiB.
+const PAGE_SECTORS_MAX: u16 = 16;
+
+impl Default for Transactions {
+    fn default() -> Self {
+        Self { steal: true, force: false, buffer_pages: 4, think: Duration::from_millis(2) }
+    }
+}
+
 impl Default for Config {
     fn default() -> Self {
         Self {
@@ -144,11 +199,23 @@ impl Default for Config {
             takeover: FailoverMode::Never,
             standby_reads: StandbyReads::Refused,
             ship_interval: Duration::from_millis(10),
+            transactions: None,
+            damage: DamagePolicy::Refuse,
+            redo_from: RedoStart::CheckpointBegin,
+            page_sectors: 1,
         }
     }
 }
 
 impl Config {
+    pub(super) fn buffer_policy(&self) -> Transactions {
+        self.transactions.expect("the settings enable transactions")
+    }
+
+    pub(super) fn forbids_steal(&self) -> bool {
+        self.transactions.is_some_and(|policy| !policy.steal)
+    }
+
     pub(super) fn topology(&self) -> Vec<NodeSpec> {
         let primary = NodeSpec::new("p", "primary").serving_clients();
         let standby = (self.standby != Standby::Absent).then(|| {
@@ -179,6 +246,16 @@ impl Config {
         let has_no_standby = self.standby == Standby::Absent;
         UnusedSetting::among(&[
             (no_pages, "page_pause", "no page is written with `checkpoint: Never`"),
+            (
+                no_pages && self.transactions.is_none(),
+                "page_sectors",
+                "no page is written with `checkpoint: Never`",
+            ),
+            (
+                no_pages && self.redo_from == RedoStart::CheckpointEnd,
+                "redo_from",
+                "no checkpoint ends with `checkpoint: Never`",
+            ),
             (has_no_standby, "ship_interval", "no log is shipped with `standby: Absent`"),
         ])
     }
@@ -213,6 +290,17 @@ impl Config {
                 "standby_reads",
                 "`standby_reads: Served` requires a standby: write `standby: Asynchronous`",
             );
+        }
+        for (field, is_set) in [
+            ("transactions", self.transactions.is_some()),
+            ("damage", self.damage != DamagePolicy::Refuse),
+            ("redo_from", self.redo_from != RedoStart::CheckpointBegin),
+        ] {
+            if is_set && self.standby != Standby::Absent {
+                let reason =
+                    format!("`{field}` is modelled for a single server: remove it, or `standby`");
+                report(field, &reason);
+            }
         }
         if let FailoverMode::After { silence: timeout, lease } = self.takeover {
             if self.standby == Standby::Absent {

@@ -61,7 +61,11 @@ impl Wal {
         match self.role {
             Role::Standby => {}
             Role::Promoted => return ctx.send(from, Message::Succeeded),
-            Role::Primary | Role::AwaitingLease | Role::Deposed | Role::RecoveryFailed(_) => return,
+            Role::Primary
+            | Role::AwaitingLease
+            | Role::Deposed
+            | Role::RecoveryFailed(_)
+            | Role::Undoing => return,
         }
         if let FailoverMode::After { silence: timeout, .. } = ctx.config().takeover {
             ctx.set_timer(timeout, Timer::TakeOver);
@@ -143,9 +147,14 @@ impl Wal {
             (Role::Primary, FailoverMode::After { .. }) => {
                 ctx.now() < self.lease_expiry || !ctx.step(Step::HoldLease)
             }
-            (Role::AwaitingLease | Role::Standby | Role::Deposed | Role::RecoveryFailed(_), _) => {
-                false
-            }
+            (
+                Role::AwaitingLease
+                | Role::Standby
+                | Role::Deposed
+                | Role::RecoveryFailed(_)
+                | Role::Undoing,
+                _,
+            ) => false,
         }
     }
 

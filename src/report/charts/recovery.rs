@@ -7,12 +7,15 @@
 //! ```
 //!
 //! Only the records at the boundaries have a cell, so the picture has the same size for every log.
+//! `recovery/passes.rs` adds the passes of a log with transactions.
+
+mod passes;
 
 use super::Chart;
 use crate::{
     engine::{
         events::facts::Fact,
-        observe::work::Work,
+        observe::work::{Replay, Work},
         storage::outcome::{Fate, FileChange},
     },
     report::{
@@ -24,6 +27,7 @@ use crate::{
         text::sanitize,
     },
 };
+use passes::Passes;
 use std::ops::RangeInclusive;
 
 const CELL_HEIGHT: f64 = 26.0;
@@ -44,6 +48,9 @@ pub(in crate::report) struct Recovery {
     missing: Table<u64, State>,
     /// The records that the crash itself has lost or torn.
     destroyed: Table<u64, State>,
+    /// The records before `recovered` that were not replayed, although a page may lack them.
+    skipped: Vec<RangeInclusive<u64>>,
+    passes: Option<Passes>,
 }
 
 /// What a recovery has done about the records after those that it could read.
@@ -74,6 +81,7 @@ const REPLAYED: State = State { word: "replayed", colour: Colour::Green, class: 
 const LOST: State = State { word: "lost", colour: Colour::Red, class: "mark pale dashed" };
 const TORN: State = State { word: "torn", ..DAMAGED };
 const TRUNCATED: State = State { word: "truncated", ..LOST };
+const SKIPPED: State = State { word: "skipped", ..LOST };
 const REFUSED: State = State { word: "not replayed", ..LOST };
 
 /// A record, or several that are left out.
@@ -96,8 +104,8 @@ impl Columns {
 }
 
 impl Recovery {
-    /// Returns the recovery after a crash of the story: the last one that has lost a record, or else
-    /// the first. If the story ends with a refusal that the log does not explain, an intact one would
+    /// Returns the recovery after a crash of the story: the last one that has lost a record or found
+    /// a loser, or else the first. If the story ends with a refusal that the log does not explain, an intact one would
     /// mislead.
     pub(in crate::report) fn of(run: &Run, story: &Story) -> Option<Self> {
         let events = story.steps.iter().filter(|step| step.is_lasting_fault());
@@ -106,7 +114,9 @@ impl Recovery {
         let outcomes: Vec<Option<Self>> = crashes.map(|crash| Self::after(run, crash)).collect();
         let is_last_recovered = outcomes.last()?.is_some();
         let mut all: Vec<Self> = outcomes.into_iter().flatten().collect();
-        let index = all.iter().rposition(Self::has_loss).or(is_last_recovered.then_some(0))?;
+        let is_eventful =
+            |it: &Self| it.has_loss() || it.passes.as_ref().is_some_and(Passes::has_losers);
+        let index = all.iter().rposition(is_eventful).or(is_last_recovered.then_some(0))?;
         Some(all.swap_remove(index))
     }
 
@@ -151,18 +161,21 @@ impl Recovery {
             }
         }
 
-        let (checkpoint, recovered, ending) = match note.work {
-            Work::Replayed { checkpoint, last, truncated } => (
-                checkpoint,
-                last,
-                truncated.map_or(Ending::Absent, |it| Ending::Truncated(it.max(last + 1))),
-            ),
+        let (replay, ending) = match &note.work {
+            Work::Replayed(replay) => {
+                let truncated = replay.truncated.map(|it| it.max(replay.last + 1));
+                (&**replay, truncated.map_or(Ending::Absent, Ending::Truncated))
+            }
             // The log does not explain a refusal that is about a page or the checkpoint.
-            _ if missing.contains_key(&refused?) => (0, 0, Ending::Refused),
+            _ if missing.contains_key(&refused?) => (&Replay::default(), Ending::Refused),
             _ => return None,
         };
-        let written = written.max(synced).max(recovered);
+        let Replay { checkpoint, last: recovered, .. } = *replay;
+        let records = passes::log_before(run, crash.event);
+        let written = records.last().map_or(written, |it| it.lsn).max(synced).max(recovered);
         (0 < written).then(|| Self {
+            skipped: replay.skipped.clone(),
+            passes: Passes::of(run, records, boot.event, replay),
             node: sanitize(run.catalog.node(node)),
             crashed_at: crash.at,
             written,
@@ -175,7 +188,7 @@ impl Recovery {
     }
 
     pub(in crate::report) const fn has_loss(&self) -> bool {
-        self.recovered < self.written
+        self.recovered < self.written || !self.skipped.is_empty()
     }
 
     pub(in crate::report) fn inline(&self) -> [String; 2] {
@@ -199,6 +212,12 @@ impl Recovery {
         let replayed = describe_records(self.checkpoint + 1..=self.recovered);
         let lost = describe_records(self.recovered + 1..=self.written);
         let decision = match self.ending {
+            _ if let Some(skipped) = self.skipped.first() => {
+                format!("skipped {}", describe_records(skipped.clone()))
+            }
+            Ending::Absent if self.passes.is_some() && !self.has_loss() => {
+                format!("replayed {replayed}")
+            }
             Ending::Absent => format!("replayed {replayed} and lacked {lost}"),
             Ending::Truncated(_) => format!("replayed {replayed} and truncated the rest"),
             Ending::Refused => "refused to serve".to_owned(),
@@ -215,6 +234,7 @@ impl Recovery {
         let destroyed = self.destroyed.get(&record).copied();
         match self.ending {
             Ending::Refused => REFUSED,
+            _ if self.skipped.iter().any(|skipped| skipped.contains(&record)) => SKIPPED,
             _ if record <= self.checkpoint => CHECKPOINTED,
             _ if record <= self.recovered => REPLAYED,
             Ending::Truncated(last) if record <= last => destroyed.unwrap_or(TRUNCATED),
@@ -254,6 +274,15 @@ impl Recovery {
 
     fn draw(&self, picture: &mut Picture) {
         picture.heading(&self.title());
+        if self.passes.is_none() || self.has_loss() {
+            self.draw_records(picture);
+        }
+        if let Some(passes) = &self.passes {
+            passes.draw(picture);
+        }
+    }
+
+    fn draw_records(&self, picture: &mut Picture) {
         let is_wide = picture.form == Width::Wide;
         let cells = self.cells(if is_wide { 5 } else { 3 });
         let left = if is_wide { NAME_WIDTH } else { MARGIN };
@@ -268,15 +297,18 @@ impl Recovery {
         if self.ending == Ending::Refused {
             return;
         }
-        let index = columns.cells.partition_point(|cell| cell.first <= self.checkpoint);
-        let label = match self.checkpoint {
+        let skipped = self.skipped.last().map(|skipped| *skipped.end());
+        let start = skipped.unwrap_or(self.checkpoint);
+        let index = columns.cells.partition_point(|cell| cell.first <= start);
+        let label = match start {
+            _ if skipped.is_some() => format!("replayed from record {}", start + 1),
             0 => "no checkpoint yet".to_owned(),
             last => format!("checkpoint at record {last}"),
         };
         let x = columns.x(index) - CELL_GAP / 2.0;
         let label_left = (x + 4.0).min(picture.width - MARGIN - text_width(&label, FONT_SIZE));
         picture.svg.text("label", point(label_left, top - 5.0), &label);
-        if 0 < self.checkpoint && is_wide {
+        if 0 < start && is_wide {
             picture.svg.line("curve thin dashed ink", point(x, top - 4.0), point(x, picture.y));
         }
     }
@@ -309,7 +341,7 @@ fn draw_row(picture: &mut Picture, columns: &Columns, name: &str, state: &dyn Fn
         }
 
         let width = columns.x(index) - CELL_GAP - left;
-        let lines = fit_lines(word, SMALL_SIZE, width, 3);
+        let lines = fit_lines(word, SMALL_SIZE, width + 2.0 * CELL_GAP, 3);
         let baseline = point(left + width / 2.0, top + CELL_HEIGHT + 13.0);
         picture.svg.lines("tick", baseline, LINE_HEIGHT, &lines);
         lines_max = lines_max.max(lines.len());

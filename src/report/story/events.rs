@@ -154,9 +154,7 @@ pub(super) fn expiries(graph: &ProtocolGraph<'_>) -> Vec<Candidate> {
 pub(super) fn note_step(run: &Run, note: &WorkNote) -> Option<Step> {
     let predicate = match &note.work {
         Work::Remark { text, .. } => text.clone(),
-        Work::Replayed { checkpoint, last, truncated } => {
-            super::replay::describe(*checkpoint, *last, *truncated)
-        }
+        Work::Replayed(replay) => super::replay::describe(replay),
         Work::Polled { text, keys } => format!("{text} → {}", plural(keys.len() as u64, "row")),
         _ => return None,
     };

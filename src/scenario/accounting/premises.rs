@@ -115,6 +115,7 @@ impl Plan {
     }
 
     /// Returns whether the protocol's settings keep every run from exercising a property.
+    #[doc(hidden)]
     #[allow(dead_code, reason = "for the integration tests")]
     pub fn rules_out(&self, property: &str) -> bool {
         self.unreachable_properties().iter().any(|it| it.is_certain && it.property == property)

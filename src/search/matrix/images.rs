@@ -13,9 +13,13 @@ use super::{
     faults::{RestartMode, dashed, nth_suffix},
 };
 use crate::{
-    engine::storage::{images, outcome::FileCrash},
+    engine::{
+        events::custom::FactDecoder,
+        storage::{images, outcome::FileCrash},
+    },
     scenario::{crash_images::KeptLine, model::Event},
     search::prelude::*,
+    vocabulary::patterns::Serves,
 };
 
 /// The ids of the crash of a cell, and of the one that interrupts its recovery.
@@ -56,6 +60,7 @@ fn sync_points(entries: &[TraceEntry]) -> Vec<SyncPoint> {
 }
 
 /// Returns the entries of the boot that follows a run's only crash, up to the node's next input.
+/// If the node undoes transactions on timers, those turns are part of it.
 fn recovery(run: &Run) -> &[TraceEntry] {
     let entries = &run.entries[..];
     let Some(crash) = entries.iter().position(|it| it.kind == TraceKind::Crash) else { return &[] };
@@ -63,10 +68,18 @@ fn recovery(run: &Run) -> &[TraceEntry] {
     let is_boot = |it: &TraceEntry| (it.kind, it.who) == (TraceKind::Boot, node);
     let Some(boot) = entries[crash..].iter().position(is_boot) else { return &[] };
     let later = &entries[crash + boot..];
+    let undo_end = end_of_undo(run, later[0].event);
     let is_input = |it: &TraceEntry| {
-        it.who == node && matches!(it.kind, TraceKind::Deliver | TraceKind::Timer)
+        it.who == node
+            && undo_end.is_none_or(|end| end < it.event)
+            && matches!(it.kind, TraceKind::Deliver | TraceKind::Timer)
     };
     &later[..later.iter().position(is_input).unwrap_or(later.len())]
+}
+
+fn end_of_undo(run: &Run, boot: EventId) -> Option<EventId> {
+    let mut facts = FactDecoder::all(&run.signals).filter(|fact| boot <= fact.signal.event);
+    facts.find(|fact| fact.said.decode::<Serves>().is_some()).map(|fact| fact.signal.event)
 }
 
 /// Returns the typical images of a crash, each with a number of directory changes that survive.
@@ -156,7 +169,7 @@ impl MatrixBuilder<'_> {
         !is_between_writes && self.crash_points.insert(latest)
     }
 
-    /// Crashes the recovery after a cell's crash, during each of its syncs and at its end.
+    /// Crashes the recovery after a cell's crash, during each of its syncs and after each of its turns.
     fn add_recovery_crashes(&mut self, first: &MatrixFault, run: &Run) -> Result<(), MatrixError> {
         let entries = if self.crashes_recovery { recovery(run) } else { &[] };
         let Some(boot) = entries.first() else { return Ok(()) };
@@ -179,6 +192,10 @@ impl MatrixBuilder<'_> {
             topic: None,
         };
         crashes.push(self.crash(SECOND, at_end, TargetNode::Actor));
+        for timer in entries.iter().filter(|it| (it.kind, it.who) == (TraceKind::Timer, boot.who)) {
+            let after = TriggerSpec::At(timer.at + Duration::from_nanos(1));
+            crashes.push(self.crash(SECOND, after, TargetNode::Node(name.clone())));
+        }
 
         for (nth, crash) in (1..).zip(crashes) {
             let mut both = first.clone();

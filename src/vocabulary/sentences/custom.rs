@@ -158,6 +158,16 @@ fn saga_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
     }
 }
 
+/// Lists the balances that are not 0, if they are few.
+fn describe_balances(balances: &[Balance]) -> String {
+    let texts = balances.iter().map(|it| format!("account {} to {}", it.account, it.value));
+    match balances.len() {
+        0 => "every account to 0".to_owned(),
+        1..=2 => texts.collect::<Vec<_>>().join(" and "),
+        count => format!("the balances of {count} accounts"),
+    }
+}
+
 fn balance_change(cents: i64) -> String {
     match cents {
         0 => "balance unchanged".to_owned(),
@@ -183,6 +193,13 @@ fn data_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
         Damaged { txn, participant } => {
             format!("reported that {} may have ended {txn} differently", catalog.node(participant))
         },
+        UpdateLogged { lsn, txn, account, delta } => {
+            format!("logged {delta:+} on account {account} for {txn} as record {lsn}")
+        },
+        UndoLogged { lsn, txn, undoes } => format!("undid record {undoes} of {txn}, and logged that as record {lsn}"),
+        CommitLogged { lsn, txn } => format!("logged the commit of {txn} as record {lsn}"),
+        RollbackLogged { lsn, txn } => format!("logged the end of the rollback of {txn} as record {lsn}"),
+        Serves { balances } => format!("restored {}", describe_balances(&balances)),
         Happened { stream, version, adds, .. } => {
             format!("appended version {version} to account {stream}: {}", balance_change(adds))
         },

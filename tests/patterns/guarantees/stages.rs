@@ -91,6 +91,16 @@ const ACKNOWLEDGE: &[&str] = &[
     "Never",
 ];
 
+const DAMAGE: &[&str] = &["", "", "", "", "Truncate", "Skip"];
+
+const REDO_FROM: &[&str] = &["", "", "", "", "", "CheckpointEnd", "LastSegment"];
+
+const LOG_FAULTS: &[&str] = &[
+    r#"when: Times(count: (2, 4), within: ("650ms", "900ms")), do: Crash(node: Any, down: "1ms..40ms")"#,
+    r#"when: Times(count: (2, 4), within: ("100ms", "900ms")), do: Crash(node: Any, down: "1ms..20ms")"#,
+    r#"when: Times(count: (1, 4), within: ("100ms", "800ms")), do: BadDisk(node: Any, how: Rots())"#,
+];
+
 const ORDERS: &str = r#"Orders(clients: 3, rate: "RATE", items: 3, customers: 6, quantity_max: 3, cancel: "10%", until: "700ms")"#;
 
 stages! {
@@ -255,12 +265,35 @@ stages! {
             ("seal", &["", "", "BeforeAcknowledge", "Never"]),
             ("standby", &["", "Synchronous", "Synchronous", "Asynchronous"]),
             ("takeover", &["", "", "", "After(silence: \"80ms\", lease: \"50ms\")"]),
+            ("transactions", &[""]),
+            ("damage", DAMAGE),
+            ("redo_from", REDO_FROM),
+            ("page_sectors", &["", "", "2", "3"]),
         ],
-        faults: &[
-            r#"when: Times(count: (2, 4), within: ("650ms", "900ms")), do: Crash(node: Any, down: "1ms..40ms")"#,
-            r#"when: Times(count: (2, 4), within: ("100ms", "900ms")), do: Crash(node: Any, down: "1ms..20ms")"#,
-            r#"when: Times(count: (1, 4), within: ("100ms", "800ms")), do: BadDisk(node: Any, how: Rots())"#,
+        faults: LOG_FAULTS,
+    };
+    guarantees_of_transactions_in_a_log_hold_in_random_configurations: Stage {
+        protocol: "Wal",
+        workload: r#"Transfers(clients: 4, think: "3ms", accounts: 12, amount_max: 60, audits: "10%", until: "700ms")"#,
+        patience: 1, span: 4,
+        examples: &[
+            ("acknowledge", ACKNOWLEDGE),
+            ("seal", &["", "", "BeforeAcknowledge", "Never"]),
+            ("standby", &[""]),
+            ("takeover", &[""]),
+            ("standby_reads", &[""]),
+            ("transactions", &[
+                "()",
+                r#"(buffer_pages: 0, think: "0s")"#,
+                r#"(steal: false, buffer_pages: 1, think: "8ms")"#,
+                "(steal: false, force: true)",
+                r#"(force: true, buffer_pages: 1, think: "20ms")"#,
+            ]),
+            ("damage", DAMAGE),
+            ("redo_from", REDO_FROM),
+            ("page_sectors", &["", "2", "3"]),
         ],
+        faults: LOG_FAULTS,
     };
     guarantees_of_event_sourcing_hold_in_random_configurations: Stage {
         protocol: "EventSourcing",

@@ -1,4 +1,4 @@
-//! Public bugs of two-phase commit and sagas, as shipped scenarios.
+//! Public bugs of two-phase commit, sagas and logs, as shipped scenarios.
 //!
 //! ```text
 //!   scenario ──sweep──▶ found      ──run──▶ the decisive steps, in order      ──why──▶ the repair
@@ -126,6 +126,48 @@ fn a_duplicate_arrives_after_its_saga_was_deleted() {
             "parked the reply",
         ],
         repair: "protocol.unmatched=Drop",
+    }
+    .check();
+}
+
+/// <https://github.com/facebook/rocksdb/pull/12995>
+#[test]
+#[ignore = "slow"]
+fn a_part_of_an_atomic_batch_reaches_the_pages_after_a_failed_sync() {
+    Case {
+        scenario: "wal/a_failed_sync_splits_a_transfer",
+        overrides: "",
+        property: "recovery.atomic",
+        steps: &["failed a sync", "StopAfterFailedSync", "p crashed", "restored account 1 to 5"],
+        repair: "ablate=[]",
+    }
+    .check();
+}
+
+/// <https://github.com/surrealdb/surrealkv/pull/264>
+#[test]
+#[ignore = "slow"]
+fn recovery_replays_only_the_newest_segment() {
+    Case {
+        scenario: "wal/redo_reads_only_the_last_segment",
+        overrides: "",
+        property: "recovery.prefix",
+        steps: &["logged the write", "p crashed", "skipped records"],
+        repair: "protocol.redo_from=CheckpointBegin",
+    }
+    .check();
+}
+
+/// <https://go.mail-archive.com/pgsql-bugs@postgresql.org/msg05668.html>
+#[test]
+#[ignore = "slow"]
+fn a_checkpoint_is_durable_before_its_pages() {
+    Case {
+        scenario: "wal/a_checkpoint_is_durable_before_its_pages",
+        overrides: "",
+        property: "recovery.prefix",
+        steps: &["SyncPages", "installed a checkpoint", "p crashed", "lost page"],
+        repair: "ablate=",
     }
     .check();
 }

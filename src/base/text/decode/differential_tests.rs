@@ -68,6 +68,8 @@ fn with_variants(text: &str) -> String {
     for target in rules.iter().filter_map(|rule| rule.field(text, "do")?.field(text, "node")) {
         if target.name(text) == Some("AnyOf") {
             values.push((target.items()[0].span, "Role"));
+        } else if target.span.of(text).starts_with('"') {
+            values.push((target.span, "Node"));
         }
     }
     values.sort_unstable();

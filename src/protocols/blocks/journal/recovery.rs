@@ -63,6 +63,11 @@ pub struct RecoveredLog {
 }
 
 impl RecoveredLog {
+    /// Returns the LSN before the first entry of the newest segment.
+    pub(crate) fn last_segment_base(&self) -> Lsn {
+        self.segments.last().map_or(self.base, |(_, base)| *base)
+    }
+
     /// If the segments have more data than this log, returns the LSN of their last intact entry, or
     /// that of the log's if it is greater.
     pub(crate) fn truncated(&self, segments: &[Segment]) -> Option<Lsn> {
@@ -108,6 +113,22 @@ pub fn read(segments: &[Segment], verify: Verify) -> Result<RecoveredLog, Corrup
         Some(corruption) => Err(corruption),
         None => Ok(RecoveredLog { stale_frames: reader.stale_frames(), ..reader.log }),
     }
+}
+
+/// Reads a log despite corruption, as the runs of records that have no break in their checksum
+/// chain. After a break, the next run starts with the next segment that has an intact beginning.
+pub(crate) fn read_runs(mut segments: &[Segment], verify: Verify) -> Vec<RecoveredLog> {
+    let mut runs: Vec<RecoveredLog> = Vec::new();
+    while !segments.is_empty() {
+        let mut reader = FrameChainReader::new(segments, verify);
+        reader.follow_chain();
+        let count = reader.log.segments.len();
+        segments = &segments[count.max(1)..];
+        if count > 0 && runs.last().is_none_or(|run| run.last <= reader.log.base) {
+            runs.push(reader.log);
+        }
+    }
+    runs
 }
 
 /// What the files of a log hold, even if recovery would fail.

@@ -281,7 +281,7 @@ pub(crate) fn of(run: &Run) -> Vec<Execution<'_>> {
             | Work::Remark { .. }
             | Work::Replica(_)
             | Work::Announced(_)
-            | Work::Replayed { .. }
+            | Work::Replayed(_)
             | Work::Polled { .. } => {}
             Work::Reached { task, .. }
             | Work::Returned { task, .. }

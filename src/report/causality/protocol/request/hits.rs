@@ -184,8 +184,10 @@ impl<'g> HitFinder<'g> {
             _ => None,
         });
         let truncated = crashes().find_map(|(vertex, crash)| {
-            match self.graph.run.record.work[self.note_after(crash)?].work {
-                Work::Replayed { last, truncated: Some(_), .. } => Some((vertex, crash, last + 1)),
+            match &self.graph.run.record.work[self.note_after(crash)?].work {
+                Work::Replayed(replay) => {
+                    replay.truncated.map(|_| (vertex, crash, replay.last + 1))
+                }
                 _ => None,
             }
         });
@@ -243,8 +245,9 @@ impl<'g> HitFinder<'g> {
 
     fn is_in_checkpoint(&self, fault: &Fault<'_>, work: &RequestWork<'_>) -> bool {
         let note = self.note_after(fault).map(|index| &self.graph.run.record.work[index].work);
-        let Some(&Work::Replayed { checkpoint, .. }) = note else { return false };
-        work.progress().any(|it| matches!(it.fact, Fact::Logged { lsn, .. } if lsn <= checkpoint))
+        let Some(Work::Replayed(replay)) = note else { return false };
+        work.progress()
+            .any(|it| matches!(it.fact, Fact::Logged { lsn, .. } if lsn <= replay.checkpoint))
     }
 
     pub(super) fn origin(&self, fault: &Fault<'_>) -> Origin {
