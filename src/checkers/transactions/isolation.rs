@@ -396,11 +396,18 @@ mod tests {
         custom(C, &Saw { key, txn: TxnId(txn), by: writer.map(TxnId) })
     }
 
+    /// Returns unrelated transactions that exercise even the weakest level.
+    fn overwrite() -> [SignalKind; 4] {
+        [stages(P1, 8, 9, 0, 1), commit(P1, 8), stages(P1, 9, 9, 1, 2), commit(P1, 9)]
+    }
+
     #[test]
     fn a_reader_that_logs_nothing_must_not_see_half_of_a_transaction() {
         let transfer = [stages(P1, 1, 0, 100, 95), stages(P2, 1, 1, 100, 105), commit(C, 1)];
-        let trace =
-            |writer| [&transfer[..], &saw(2, 0, Some(1)), &saw(2, 1, writer), &[ack(2)]].concat();
+        let trace = |writer| {
+            [&overwrite()[..], &transfer, &saw(2, 0, Some(1)), &saw(2, 1, writer), &[ack(2)]]
+                .concat()
+        };
         assert_violates_from("SnapshotIsolation", &trace(None), "G-single");
         legal(ISOLATION, &trace(Some(1)));
     }
@@ -417,7 +424,7 @@ mod tests {
     fn snapshot_isolation_allows_write_skew() {
         let writes =
             [stages(P1, 1, 0, 100, 0), stages(P1, 2, 1, 100, 0), commit(P1, 1), commit(P1, 2)];
-        let trace = [&saw(1, 1, None)[..], &saw(2, 0, None), &writes].concat();
+        let trace = [&overwrite()[..], &saw(1, 1, None), &saw(2, 0, None), &writes].concat();
         assert_violates_from("RepeatableRead", &trace, "G2-item");
     }
 

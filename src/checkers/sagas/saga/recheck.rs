@@ -173,16 +173,20 @@ pub(super) fn forward(cited: &[IndexedSignal], signals: &[Signal]) -> RecheckRes
             ensure(is_new, "the step was done before, and is told again")?;
             let then = surviving_facts(before);
             ensure(then.contains(&Fact::UndidStep(saga, dependency)), "the compensation was lost")?;
-            let on_undone =
-                depends_on(before, saga, step, dependency) && !is_active(&then, saga, dependency);
-            let is_irreversible =
-                matches!(plan(before, saga, step).1, StepKind::Pivot | StepKind::Retriable);
+            let group = with_alternatives(before, saga, dependency);
+            let on_undone = depends_on(before, saga, step, dependency)
+                && !group.iter().any(|member| is_active(&then, saga, *member));
+            // The compensation of a step that is then replaced does not turn the saga back.
+            let is_irreversible = group.last() == Some(&dependency)
+                && matches!(plan(before, saga, step).1, StepKind::Pivot | StepKind::Retriable);
             ensure(on_undone || is_irreversible, "a late step may take effect")
         }
-        [Fact::UndidStep(saga, _), Fact::DidStep(of, step), Fact::SagaEnded(over, end)]
-        | [Fact::UndidStep(saga, _), Fact::SagaEnded(over, end), Fact::DidStep(of, step)]
-        | [Fact::SagaEnded(over, end), Fact::UndidStep(saga, _), Fact::DidStep(of, step)] => {
+        [Fact::UndidStep(saga, undone), Fact::DidStep(of, step), Fact::SagaEnded(over, end)]
+        | [Fact::UndidStep(saga, undone), Fact::SagaEnded(over, end), Fact::DidStep(of, step)]
+        | [Fact::SagaEnded(over, end), Fact::UndidStep(saga, undone), Fact::DidStep(of, step)] => {
             ensure(saga == of && of == over, "they are of different sagas")?;
+            let is_replaced = with_alternatives(signals, saga, undone).last() != Some(&undone);
+            ensure(!is_replaced, "the compensation makes room for an alternative")?;
             let may_stay =
                 end == SagaOutcome::Partial && plan(signals, saga, step).1 == StepKind::Kept;
             ensure(end != SagaOutcome::Parked && !may_stay, "the step may stay")?;
