@@ -17,7 +17,7 @@ use crate::{
         prelude::*,
         support::{
             evidence::{
-                IndexedSignal, decode_all, ensure, no_such_property, node_name, resolve_citations,
+                IndexedSignal, decode_all, ensure, no_such_property, node_name, verify_any_match,
             },
             verdicts::{check_result, pluralize},
             wording::witness,
@@ -253,10 +253,11 @@ impl Checker for TransactionRecovery {
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
-        let cited = resolve_citations(witness, signals)?;
         match property {
-            ATOMIC => recheck_atomic(&cited, signals),
-            IDEMPOTENT => recheck_idempotent(&cited, signals),
+            ATOMIC => verify_any_match(witness, signals, |cited| recheck_atomic(cited, signals)),
+            IDEMPOTENT => {
+                verify_any_match(witness, signals, |cited| recheck_idempotent(cited, signals))
+            }
             REFUSAL => self.refusals.recheck(property, witness, signals),
             _ => no_such_property(property),
         }
