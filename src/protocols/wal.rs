@@ -29,7 +29,8 @@
 //! At most one node serves, and none does while the standby is down. A promoted standby runs alone;
 //! the old primary never serves again.
 //!
-//! Based on ARIES (Mohan et al., 1992), and on Gray & Reuter (1993), chapters 9 and 12, for group commit, log shipping and takeover.
+//! Based on ARIES (Mohan et al., 1992), and on Gray & Reuter (1993), chapters 9 and 12, for group
+//! commit, log shipping and takeover.
 //!
 //! Background work is in `wal/checkpoints.rs`, `wal/recovery.rs` and `wal/standby.rs`. Each write
 //! is its own transaction, unless the settings enable those of `wal/transactions.rs`, which need undo.

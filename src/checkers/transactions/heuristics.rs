@@ -42,7 +42,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     properties: &[PropertyInfo {
         name: REPORTED,
         demands: "the coordinator reports each transaction whose outcome a participant has guessed \
-                  wrongly, and none that all nodes have ended alike",
+                  wrongly, and none on whose outcome all nodes agree",
         exercised_by: "guesses in a run whose faults ended, reports, and decisions that reach a \
                        participant without a record of their transaction",
         source: "X/Open 1991, Distributed Transaction Processing: The XA Specification, section 2.3.3",

@@ -5,9 +5,9 @@
 //!       ──▶ check for gaps ──▶ redo missing changes ──▶ serve or replicate
 //! ```
 //!
-//! Recovery only appends a seal (a durable-LSN watermark) and removes nothing, so it is safe to
-//! crash and repeat. On any inconsistency the node refuses to serve: an unavailable node can be
-//! repaired, but silent data loss cannot.
+//! These steps only append a seal (a durable-LSN watermark) and remove nothing, so it is safe to
+//! crash and repeat them. By default, the node refuses to serve on any inconsistency: an unavailable
+//! node can be repaired, but silent data loss cannot.
 //!
 //! A torn page is rebuilt from its image in the log. `damage.rs` has the alternatives to refusing,
 //! and `undo.rs` the passes that transactions add. Based on Mohan et al. (1992), section 6.
