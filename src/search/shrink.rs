@@ -14,7 +14,8 @@
 //! of all later ones.
 //!
 //! The result is a run of the same design: `bounds` says which durations the original scenario can
-//! draw, `cause` rejects candidates that fail for another reason, and only `nodes` edits settings.
+//! draw, `cause` and `exceptions` reject candidates that fail for another reason, and only `nodes` edits
+//! settings.
 //!
 //! Real servers have a search of their own, in `cluster`.
 //!
@@ -28,6 +29,7 @@ mod anchors;
 mod bounds;
 mod cause;
 mod cluster;
+mod exceptions;
 mod fair;
 mod images;
 mod nodes;
@@ -53,6 +55,7 @@ use crate::{
 };
 use bounds::Bounds;
 use cause::{Cause, CauseChecks};
+use exceptions::SettingControl;
 use std::{ops::Range, sync::Arc};
 
 /// The result of shrinking a failure.
@@ -190,6 +193,7 @@ fn shrink_frozen(
         bounds,
         mode: bounds.script_mode(context, run, &frozen),
         checks: CauseChecks::of(original, run, target, context.catch),
+        setting_controls: Vec::new(),
         required: Cause::NONE,
         cause: Cause::NONE,
         runs: 0,
@@ -209,6 +213,7 @@ fn shrink_frozen(
     if !shrinker.adopt_if_failing(frozen.clone()) && !has_stopped() {
         return Err(ShrinkError::NotFrozen(target.to_string()));
     }
+    shrinker.setting_controls = shrinker.find_setting_controls();
     shrinker.runs = shrinker.runs.min(1); // Establishing the original's cause is not charged.
     shrinker.meter = meter;
     shrinker.prolong_for_liveness(frozen.run_for);
@@ -356,6 +361,7 @@ struct Shrinker<'a> {
     /// How the scripts of candidates are interpreted.
     mode: ScriptMode,
     checks: CauseChecks,
+    setting_controls: Vec<SettingControl>,
     /// The same-cause checks that a candidate scenario must pass to be accepted.
     required: Cause,
     /// The same-cause checks that the smallest failing scenario so far passes.
@@ -419,7 +425,8 @@ impl Shrinker<'_> {
         self.runs += 1;
         let plan = plan_in_mode(self.context.registry, &candidate, self.mode);
         let plan = plan.filter(|plan| !self.checks.has_new_exception(plan, self.target));
-        let failing = plan.filter(|plan| self.fails_within_limit(plan));
+        let failing =
+            plan.filter(|plan| self.fails_within_limit(plan) && self.has_same_exceptions(draft));
         let cause = failing.map(|plan| self.cause_of(draft, &plan));
         self.tried.insert(hash, cause);
         cause

@@ -76,7 +76,7 @@ pub(super) struct CauseChecks {
     /// The original run omits steps, and has no violation with them.
     needs_omission: bool,
     /// The exceptions that void the property in the original scenario.
-    exceptions: Vec<Exception>,
+    pub(super) exceptions: Vec<Exception>,
 }
 
 impl CauseChecks {
@@ -128,7 +128,7 @@ fn with_all_steps(plan: &Plan) -> Arc<RunSetup> {
 /// durations in nanoseconds.
 const CHOICE_MAX: u64 = 15;
 
-fn has_property(found: &[Fingerprint], target: &Fingerprint) -> bool {
+pub(super) fn has_property(found: &[Fingerprint], target: &Fingerprint) -> bool {
     found.iter().any(|fingerprint| fingerprint.property == target.property)
 }
 
@@ -257,7 +257,12 @@ impl Shrinker<'_> {
         self.control(plan, &with_all_steps(plan), SEED).is_empty()
     }
 
-    fn control(&mut self, plan: &Plan, setup: &Arc<RunSetup>, seed: Seed) -> Vec<Fingerprint> {
+    pub(super) fn control(
+        &mut self,
+        plan: &Plan,
+        setup: &Arc<RunSetup>,
+        seed: Seed,
+    ) -> Vec<Fingerprint> {
         self.runs += 1;
         let events_max = self.events_max.unwrap_or(u64::MAX);
         let runner = plan.runner_of(setup.clone());
