@@ -403,6 +403,7 @@ impl Protocol for Wal {
         Declarations {
             name_write: Some(pages::name_write),
             caption: Some(captions::caption),
+            symptoms: guarantees::SYMPTOMS,
             ..declarations
         }
     }

@@ -11,7 +11,8 @@
 //! ```
 //!
 //! Sources: Mohan and others 1992 (ARIES); Gray & Reuter 1993, chapters 9 to 11. A node that
-//! refuses to serve loses nothing silently, so its acknowledged writes are exempt. This check
+//! refuses to serve loses nothing silently, so its acknowledged writes are exempt. That restart
+//! still exercises the properties, because any other reaction to the damage would violate them. This check
 //! covers a node that recovers its own log; `failover.rs` covers takeover. A response that reaches
 //! its client after the recovery counts like one before it.
 //!
@@ -303,6 +304,14 @@ impl Recovery {
         self.exercised[property_slot(property)] += u64::from(is_exercised);
     }
 
+    /// Counts a restart at which the writes that clients have observed are at stake.
+    fn count_observed_writes(&mut self) {
+        let acked = self.log.any_write(|write| write.acked.is_some());
+        self.count_exercise(ACKNOWLEDGED, acked);
+        let read = self.log.any_write(|write| write.read.is_some());
+        self.count_exercise(READ, read);
+    }
+
     fn record_violation(&mut self, property: &str, witness: impl FnOnce() -> Witness) {
         self.violations[property_slot(property)].get_or_insert_with(witness);
     }
@@ -323,10 +332,7 @@ impl Recovery {
         }
         if cause == LossCause::OwnRecovery {
             self.count_exercise(REFUSAL, length > synced);
-            let acked = self.log.any_write(|write| write.acked.is_some());
-            self.count_exercise(ACKNOWLEDGED, acked);
-            let read = self.log.any_write(|write| write.read.is_some());
-            self.count_exercise(READ, read);
+            self.count_observed_writes();
             for (property, observed_at) in [(ACKNOWLEDGED, acked_at as ObservedAt), (READ, read_at)]
             {
                 if let Some(lost) = self.log.earliest(&recovered.lost, observed_at) {
@@ -392,6 +398,8 @@ impl Recovery {
                 let name = self.catalog.node(node).to_owned();
                 let synced = self.log.synced(node).max(*self.synced_lsn.of(node));
                 self.count_exercise(REFUSAL, true);
+                self.count_exercise(PREFIX, self.log.length() > 0);
+                self.count_observed_writes();
                 self.refused.of(node).get_or_insert(*signal);
                 if lsn > synced {
                     let message = format!(

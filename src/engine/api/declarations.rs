@@ -48,7 +48,7 @@ pub struct Declarations {
     pub(crate) name_write: Option<crate::engine::storage::outcome::WriteNamer>,
     /// Shortens the protocol's messages, records and timers, for stories.
     pub(crate) caption: Option<Captioner>,
-    /// The kind of wrong read that each exception to the guarantees permits, by its `settings`.
+    /// The symptom that each exception to the guarantees permits, by its `settings`.
     pub(crate) symptoms: &'static [(&'static str, Symptom)],
     /// The names of saga steps in those events, by index.
     pub(crate) saga_steps: Vec<String>,
@@ -98,6 +98,10 @@ pub(crate) enum Symptom {
     ReadInversion,
     /// A node had dropped state that was still needed.
     Expiry,
+    /// A recovery found durable records damaged, and went on.
+    ToleratedDamage,
+    /// A recovery truncated a tail that it took for a torn write.
+    TornTail,
 }
 
 /// The timing of a failure detector whose false suspicions need not violate any property.

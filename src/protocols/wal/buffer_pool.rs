@@ -24,11 +24,11 @@ impl Wal {
     pub(super) fn evict(&mut self, ctx: &mut Ctx<'_>) {
         let policy = ctx.config().buffer_policy();
         let dirty = self.pages.iter().filter(|(_, page)| page.is_dirty());
-        let mut dirty: List<(Lsn, u32)> = dirty.map(|(number, page)| (page.lsn, *number)).collect();
-        let excess = dirty.len().saturating_sub(policy.buffer_pages.into());
+        let excess = dirty.clone().count().saturating_sub(policy.buffer_pages.into());
         if excess == 0 {
             return;
         }
+        let mut dirty: List<(Lsn, u32)> = dirty.map(|(number, page)| (page.lsn, *number)).collect();
         let locks = &self.table().locks;
         dirty.retain(|&(_, page)| {
             policy.steal || locks.is_available(CHECKPOINTER, Resource::Page(page), Mode::Shared)
@@ -81,7 +81,7 @@ impl Wal {
 
     /// Notes in a story that a page reaches the disk with an uncommitted change.
     pub(super) fn note_steal(&self, page_number: u32, ctx: &mut Ctx<'_>) {
-        let Some(table) = &self.transactions else { return };
+        let Some(table) = self.transactions.as_ref().filter(|_| ctx.is_noting()) else { return };
         let has_changed = |open: &transactions::OpenTxn| {
             open.updates.iter().any(|it| locate_key(it.account, ctx).0 == page_number)
         };

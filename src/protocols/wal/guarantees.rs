@@ -11,12 +11,27 @@ use super::settings::{
     StandbyReads,
 };
 use crate::{
-    engine::api::guarantees::{
-        CLIENT_RETRIES, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ROT_WITH_FULL_DISK,
-        ViolationEvidence,
+    engine::api::{
+        declarations::Symptom,
+        guarantees::{
+            CLIENT_RETRIES, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ROT_WITH_FULL_DISK,
+            ViolationEvidence,
+        },
     },
     protocols::prelude::*,
 };
+
+const LATE_SEAL: &str = "seal: Never or WhenIdle(…)";
+const NO_SEAL: &str = "seal: Never";
+const LATE_SEAL_OF_COMMITS: &str = "transactions: (…), seal: Never or WhenIdle(…)";
+const TOLERATES_DAMAGE: &str = "damage: Truncate or Skip";
+
+pub(super) const SYMPTOMS: &[(&str, Symptom)] = &[
+    (LATE_SEAL, Symptom::TornTail),
+    (NO_SEAL, Symptom::TornTail),
+    (LATE_SEAL_OF_COMMITS, Symptom::TornTail),
+    (TOLERATES_DAMAGE, Symptom::ToleratedDamage),
+];
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
     properties: &[
@@ -93,7 +108,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.seal != SealPolicy::BeforeAcknowledge,
             Exception {
                 breaks: &["shipping.order"],
-                settings: "seal: Never or WhenIdle(…)",
+                settings: LATE_SEAL,
                 faults: &["Rots"],
                 why: "Recovery cannot distinguish bit rot at the end of the log from a torn write, \
                       and truncates the log there.",
@@ -104,7 +119,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.seal != SealPolicy::BeforeAcknowledge,
             Exception {
                 breaks: &["recovery.acknowledged", "recovery.read", "linearizable"],
-                settings: "seal: Never or WhenIdle(…)",
+                settings: LATE_SEAL,
                 faults: &["Rots"],
                 why: "Until the last batch is sealed, recovery mistakes bit rot in it for a torn \
                       write.",
@@ -115,7 +130,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.seal == SealPolicy::Never,
             Exception {
                 breaks: &["recovery.idempotent"],
-                settings: "seal: Never",
+                settings: NO_SEAL,
                 faults: &["Rots"],
                 why: "Recovery leaves the tail unsealed, so the next recovery can truncate it.",
                 shown: ViolationEvidence::By(&["wal/rot_in_an_unsealed_tail_loses_a_write@1"]),
@@ -125,7 +140,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.seal != SealPolicy::BeforeAcknowledge,
             Exception {
                 breaks: &["recovery.idempotent"],
-                settings: "seal: Never or WhenIdle(…)",
+                settings: LATE_SEAL,
                 faults: &[ROT_WITH_FULL_DISK],
                 why: "On a full disk recovery cannot seal the tail, so the next recovery can \
                       truncate it.",
@@ -271,7 +286,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.transactions.is_some() && config.seal != SealPolicy::BeforeAcknowledge,
             Exception {
                 breaks: &["recovery.atomic"],
-                settings: "transactions: (…), seal: Never or WhenIdle(…)",
+                settings: LATE_SEAL_OF_COMMITS,
                 faults: &["Rots"],
                 why: "Until a commit record is sealed, recovery mistakes bit rot in it for a torn \
                       write.",
@@ -302,7 +317,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                     "recovery.atomic",
                     "linearizable",
                 ],
-                settings: "damage: Truncate or Skip",
+                settings: TOLERATES_DAMAGE,
                 faults: &["Rots", "Misdirects"],
                 why: "Recovery discards records that were durable, and keeps the pages that have \
                       some of them.",
@@ -318,7 +333,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.damage != DamagePolicy::Refuse,
             Exception {
                 breaks: &["recovery.prefix"],
-                settings: "damage: Truncate or Skip",
+                settings: TOLERATES_DAMAGE,
                 faults: &["Wipe", "Lies", FAILED_SYNC_READ_AS_NEW],
                 why: "Recovery serves pages that are ahead of the log.",
                 shown: ViolationEvidence::By(&["wal/a_lying_sync_leaves_pages_ahead@1"]),

@@ -96,7 +96,12 @@ impl Wal {
         if self.table().requests.contains_key(&txn) {
             return; // The first attempt will answer this retry.
         }
-        if !is_valid || !self.may_serve(ctx) || !ctx.has_room() {
+        if !is_valid {
+            let reason = "an account or the amount is out of range";
+            ctx.note(|| Work::remark_on(op.0, format!("refused {txn}: {reason}")));
+            return reject(op, ctx);
+        }
+        if !self.may_serve(ctx) || !ctx.has_room() {
             return reject(op, ctx);
         }
         self.table().requests.insert(txn, (op, operation));

@@ -211,6 +211,9 @@ impl Checker for TransactionRecovery {
             SignalKind::Invoked(op, _, operation) => self.run.requests.insert(op, operation),
             SignalKind::Ended(op, OpOutcome::Ok(answer)) => self.on_success(op, answer, signal),
             SignalKind::Stated(_, Fact::Recovered(last_lsn)) => self.on_recovered(last_lsn, signal),
+            SignalKind::Stated(_, Fact::Refuses(_)) => {
+                self.run.recoveries += u64::from(self.run.has_logged);
+            }
             SignalKind::Stated(_, Fact::Synced(lsn)) => self.run.synced_lsn = lsn,
             SignalKind::Crashed(_) => {
                 let updated = self.run.updates.last().map(|(update, _)| update.lsn);

@@ -5,6 +5,8 @@
 //!   write 2 succeeds, and a later read returns 1      a replica ignored the write ──▶ DiscardedWrite
 //!                                                     otherwise ──────────────────▶ MissedWrite
 //!   a read returns 2, and a later one 1 ──────────────────────────────────────────▶ ReadInversion
+//!   a recovery of a log                               found it damaged ───────────▶ ToleratedDamage
+//!                                                     only truncated it ──────────▶ TornTail
 //! ```
 
 use super::{ProtocolGraph, subjects};
@@ -12,6 +14,7 @@ use crate::{
     engine::{
         api::declarations::Symptom,
         events::operations::{HistoryEntry, OpOutcome, Operation},
+        observe::work::Work,
     },
     report::causality::prelude::*,
 };
@@ -21,6 +24,22 @@ impl ProtocolGraph<'_> {
         if !self.expiries().is_empty() {
             return Some(Symptom::Expiry);
         }
+        self.symptom_of_recoveries().or_else(|| self.symptom_of_read(slice))
+    }
+
+    /// Returns nothing if the recoveries before the violation show both symptoms.
+    fn symptom_of_recoveries(&self) -> Option<Symptom> {
+        let notes = self.run.record.work.iter().filter(|note| note.at <= self.horizon);
+        let mut symptoms = notes.filter_map(|note| match &note.work {
+            Work::Replayed(replay) if replay.damage.is_some() => Some(Symptom::ToleratedDamage),
+            Work::Replayed(replay) => replay.truncated.map(|_| Symptom::TornTail),
+            _ => None,
+        });
+        let first = symptoms.next()?;
+        symptoms.all(|other| other == first).then_some(first)
+    }
+
+    fn symptom_of_read(&self, slice: &Slice) -> Option<Symptom> {
         let &Vertex::Call(last) = self.cited.first()? else { return None };
         let read = &self.run.history[last];
         let (Operation::Read { .. }, Some((_, OpOutcome::Ok(seen)))) =
