@@ -417,8 +417,13 @@ impl ExplorationView<'_> {
         let coverage = self.model.coverage();
         let cuts: usize = coverage.handlers.values().map(|tested| tested.cuts.len()).sum();
         let handlers = coverage.handlers.len();
-        let steps = self.plan.catalog.steps;
-        let never = steps.iter().enumerate().filter(|(step, _)| !coverage.steps.contains(step));
+        let is_unmarked = |index: usize| {
+            index < 64
+                && (self.plan.catalog.unmarked_steps & !self.plan.setup.ablated) >> index & 1 == 1
+        };
+        let steps = self.plan.catalog.steps.iter().enumerate();
+        let steps: Vec<_> = steps.filter(|(index, _)| !is_unmarked(*index)).collect();
+        let never = steps.iter().filter(|(index, _)| !coverage.steps.contains(index));
         let never: Vec<_> = never.map(|(_, step)| step.name).collect();
         let mut probes = format!("{handlers} ran", handlers = plural(handlers, "handler"));
         if self.options.budgets.crashes > 0 {
