@@ -161,6 +161,8 @@ pub(crate) enum Work {
         key: Option<Scalar>,
         /// Set if the node has dropped or ignored state because of its age or a size limit.
         expired: Option<Expired>,
+        /// The worker within the node, which a sequence diagram gives a lane of its own.
+        worker: Option<u16>,
     },
     /// A change of a replica that pictures mark. A remark tells it in stories.
     Replica(ReplicaChange),
@@ -194,15 +196,24 @@ pub(crate) struct Replay {
 
 impl Work {
     pub(crate) fn remark(text: impl Into<String>) -> Self {
-        Self::Remark { text: text.into(), key: None, expired: None }
+        Self::Remark { text: text.into(), key: None, expired: None, worker: None }
     }
 
     pub(crate) fn remark_on(key: u32, text: String) -> Self {
-        Self::Remark { text, key: Some(Scalar::Int(key.into())), expired: None }
+        Self::Remark { text, key: Some(Scalar::Int(key.into())), expired: None, worker: None }
+    }
+
+    pub(crate) fn remark_of_worker(worker: u16, key: u32, text: String) -> Self {
+        Self::Remark {
+            text,
+            key: Some(Scalar::Int(key.into())),
+            expired: None,
+            worker: Some(worker),
+        }
     }
 
     pub(crate) fn expiry(expired: Expired, text: impl Into<String>) -> Self {
-        Self::Remark { text: text.into(), key: None, expired: Some(expired) }
+        Self::Remark { text: text.into(), key: None, expired: Some(expired), worker: None }
     }
 }
 

@@ -200,7 +200,22 @@ impl Orchestrator {
             let text = format_args!(
                 "let worker {worker} load saga {saga_id} before worker {other} had committed it"
             );
-            remark(saga_id, text, ctx);
+            remark(worker, saga_id, text, ctx);
+        }
+    }
+
+    /// Notes for the story that a worker commits a saga that another one has loaded.
+    fn note_overtaking(&self, worker: u16, unit: &UnitOfWork, ctx: &mut Ctx<'_>) {
+        let saga_id = unit.input.saga();
+        if ctx.is_noting()
+            && unit.has_changed_saga
+            && let Some((other, _)) =
+                self.workers.committing.iter().find(|(_, it)| it.input.saga() == saga_id)
+        {
+            let text = format_args!(
+                "let worker {worker} commit saga {saga_id}, which worker {other} had already loaded"
+            );
+            remark(worker, saga_id, text, ctx);
         }
     }
 
@@ -227,6 +242,7 @@ impl Orchestrator {
             self.database.resume(std::mem::take(&mut unit.reads)).validate_reads().is_err();
         if is_stale && ctx.step(Step::CheckVersion) {
             remark(
+                worker,
                 saga_id,
                 format_args!("made worker {worker} start again: saga {saga_id} had changed"),
                 ctx,
@@ -236,11 +252,13 @@ impl Orchestrator {
         }
         if is_stale && unit.has_changed_saga {
             remark(
+                worker,
                 saga_id,
                 format_args!("let worker {worker} overwrite a newer version of saga {saga_id}"),
                 ctx,
             );
         }
+        self.note_overtaking(worker, &unit, ctx);
         self.write_back(&unit, ctx);
         for effect in unit.effects {
             self.perform(effect, ctx);
@@ -259,6 +277,7 @@ impl Orchestrator {
         let StepId { saga, step } = step_id;
         let name = &self.plan.step(step).name;
         remark(
+            worker,
             saga,
             format_args!("found no saga {saga} for `{reply:?} {name}` in worker {worker}"),
             ctx,
@@ -308,6 +327,6 @@ impl Orchestrator {
     }
 }
 
-fn remark(saga: u64, text: std::fmt::Arguments<'_>, ctx: &mut Ctx<'_>) {
-    ctx.note(|| Work::remark_on(saga as u32, text.to_string()));
+fn remark(worker: u16, saga: u64, text: std::fmt::Arguments<'_>, ctx: &mut Ctx<'_>) {
+    ctx.note(|| Work::remark_of_worker(worker, saga as u32, text.to_string()));
 }

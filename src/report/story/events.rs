@@ -158,7 +158,11 @@ pub(super) fn note_step(run: &Run, note: &WorkNote) -> Option<Step> {
         Work::Polled { text, keys } => format!("{text} → {}", plural(keys.len() as u64, "row")),
         _ => return None,
     };
-    Some(Step::of_node(run, note.node, note.at, &predicate).in_event(note.event))
+    let mut step = Step::of_node(run, note.node, note.at, &predicate).in_event(note.event);
+    if let Work::Remark { worker, .. } = note.work {
+        step.marks[0].worker = worker;
+    }
+    Some(step)
 }
 
 /// Describes the message, record or timer of an entry. Of a system's message, the type says enough.

@@ -40,9 +40,35 @@ const ROWS_WITH_CAUSES_MAX: usize = 26;
 pub(in crate::report) struct Sequence<'a> {
     run: &'a Run,
     story: &'a Story,
-    lanes: Vec<Endpoint>,
+    lanes: Vec<Lane>,
     rows: Vec<Row<'a>>,
     partitions: Vec<Partition>,
+}
+
+/// A node or a client, or one worker of a node.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Lane {
+    endpoint: Endpoint,
+    worker: Option<u16>,
+}
+
+impl From<Endpoint> for Lane {
+    fn from(endpoint: Endpoint) -> Self {
+        Self { endpoint, worker: None }
+    }
+}
+
+impl Lane {
+    fn of_note(mark: &Mark) -> Self {
+        Self { endpoint: mark.shape.lanes()[0], worker: mark.worker }
+    }
+
+    fn name(self, run: &Run) -> String {
+        match self.worker {
+            Some(worker) => format!("worker {worker}"),
+            None => run.catalog.endpoint(self.endpoint),
+        }
+    }
 }
 
 /// Marks with one label.
@@ -117,6 +143,7 @@ impl<'a> Sequence<'a> {
         if let Some(last) = partitions.last() {
             last.arrange(&mut lanes);
         }
+        let lanes = with_workers(&lanes, &rows);
         (!lanes.is_empty()).then_some(Self { run, story, lanes, rows, partitions })
     }
 
@@ -152,6 +179,18 @@ impl<'a> Sequence<'a> {
         }
         Chart { title, svg, csv }
     }
+}
+
+/// Puts the lanes of a node's workers to the right of its own.
+fn with_workers(endpoints: &[Endpoint], rows: &[Row<'_>]) -> Vec<Lane> {
+    let marks = rows.iter().flat_map(|row| &row.marks);
+    let workers: Set<Lane> = marks.filter(|it| it.worker.is_some()).map(Lane::of_note).collect();
+    let mut lanes = Vec::new();
+    for &endpoint in endpoints {
+        lanes.push(endpoint.into());
+        lanes.extend(workers.iter().filter(|lane| lane.endpoint == endpoint).copied());
+    }
+    lanes
 }
 
 fn rows<'a>(run: &Run, story: &'a Story) -> Vec<Row<'a>> {

@@ -68,6 +68,8 @@ pub(super) struct Mark {
     pub(super) label: String,
     /// The last event that it stands for, such as the arrival of its message.
     pub(super) event: Option<EventId>,
+    /// The worker within the node of a note.
+    pub(super) worker: Option<u16>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +103,7 @@ impl ArrowStyle {
 
 impl Shape {
     pub(super) fn mark(self, at: Time, label: &str) -> Mark {
-        Mark { at, shape: self, label: sanitize(label), event: None }
+        Mark { at, shape: self, label: sanitize(label), event: None, worker: None }
     }
 
     /// Returns the lane of the actor, and then that of a receiver.

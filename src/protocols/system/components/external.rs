@@ -260,6 +260,7 @@ impl External {
                 text: "found that the call's idempotency key had expired".to_owned(),
                 key: call.idempotency_key,
                 expired: Some(Expired::Shared),
+                worker: None,
             });
         }
         if stored.is_some() {

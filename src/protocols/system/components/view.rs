@@ -215,6 +215,7 @@ impl View {
             {
                 ctx.note(|| Work::Remark {
                     expired: None,
+                    worker: None,
                     text,
                     key: event.context.fields.get(self.settings.key),
                 });

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! No protocol declares what it should send, but most subjects take the same path. Only the subjects
-//! that got at least as far are compared, so a compensated saga is not measured by completed ones.
+//! that got at least as far are compared, so a compensated saga is not measured by completed ones. Nor is
+//! an aborted transaction by committed ones.
 //! A subject also lacks a message if a crash has undone its effect, and it never came again.
 //!
 //! Limits: a comparison needs a second subject. Both see only the messages whose own fields name a subject.
@@ -18,7 +19,10 @@ use super::{
 };
 use crate::{
     engine::{
-        events::operations::{HistoryEntry, OpOutcome},
+        events::{
+            facts::{Decision, Fact},
+            operations::{HistoryEntry, OpOutcome},
+        },
         network::Endpoint,
     },
     report::causality::prelude::*,
@@ -66,11 +70,24 @@ impl ProtocolGraph<'_> {
             ) => false,
             (_, Some(call)) => of_call(call).contains(subject),
         };
+        let decisions = self.decisions();
         let mut subjects = self.subjects.iter().filter(may_lack_message);
         subjects.find_map(|subject| {
-            let hop = next_hop(*subject, &paths).filter(|hop| !uncertain.contains(hop))?;
+            let ends_alike = |other: &Subject| {
+                decisions.get(subject).is_none_or(|own| decisions.get(other) == Some(own))
+            };
+            let hop =
+                next_hop(*subject, &paths, ends_alike).filter(|hop| !uncertain.contains(hop))?;
             Some(Unsent { subject: *subject, hop, is_repetition: false })
         })
+    }
+
+    fn decisions(&self) -> BTreeMap<Subject, Decision> {
+        let decided = self.turns.statements.iter().filter_map(|statement| match statement.fact {
+            Fact::Decided(txn, decision) => Some((Subject::Request(txn.0.into()), decision)),
+            _ => None,
+        });
+        decided.collect()
     }
 
     /// Returns a message whose effect a crash has undone, and that its sender has not repeated since.
@@ -108,7 +125,11 @@ impl ProtocolGraph<'_> {
     }
 }
 
-fn next_hop(subject: Subject, paths: &BTreeMap<Subject, Vec<Hop>>) -> Option<Hop> {
+fn next_hop(
+    subject: Subject,
+    paths: &BTreeMap<Subject, Vec<Hop>>,
+    ends_alike: impl Fn(&Subject) -> bool,
+) -> Option<Hop> {
     let own = paths.get(&subject).map_or(&[][..], Vec::as_slice);
     // Without any message, a read would be compared with writes.
     if own.is_empty() && subject.is_request() {
@@ -118,7 +139,7 @@ fn next_hop(subject: Subject, paths: &BTreeMap<Subject, Vec<Hop>>) -> Option<Hop
     let mut counts = Vec::<(Hop, usize)>::new();
     for (other, path) in paths {
         let is_same_kind = *other != subject && discriminant(other) == discriminant(&subject);
-        if !is_same_kind || !own.iter().all(|hop| path.contains(hop)) {
+        if !is_same_kind || !ends_alike(other) || !own.iter().all(|hop| path.contains(hop)) {
             continue;
         }
         comparable += 1;

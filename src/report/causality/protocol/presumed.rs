@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   always                    the last changes of leader
+//!   a cited read              its remarks at the nodes that have the data
 //!   a search that gave up     the needed turns that it had found
 //!   the run's end, by facts   each timeout that has changed the course of a subject, with its decision;
 //!                             the poll that an unsent message should have answered; a record after a skip
@@ -10,8 +11,15 @@
 //!
 //! By their distance from the witness, these steps would compete with routine work and often lose.
 
-use super::{ProtocolGraph, Unsent, sliced::Steps};
-use crate::report::causality::prelude::*;
+use super::{ProtocolGraph, Unsent, sliced::Steps, subjects::Subject};
+use crate::{
+    engine::{
+        events::{custom::CustomType as _, facts::Fact},
+        observe::work::Work,
+    },
+    report::causality::prelude::*,
+    vocabulary::patterns::Saw,
+};
 
 /// A longer chain of messages is an exchange that keeps itself going, such as a token's.
 const CHAIN_MAX: usize = 6;
@@ -21,7 +29,7 @@ const PARTIAL_STEPS_MAX: usize = 24;
 impl ProtocolGraph<'_> {
     pub(super) fn presumed_steps(&self) -> Steps {
         let mut required = match (self.is_waiting, self.follows_states()) {
-            (false, _) => Vec::new(),
+            (false, _) => self.reads_behind_citations(),
             (true, false) => self.deciding_timeouts().into_iter().chain(self.vain_poll()).collect(),
             (true, true) => [self.chains_of_cited_turns(), self.milestones()].concat(),
         };
@@ -33,6 +41,26 @@ impl ProtocolGraph<'_> {
             }
         }
         Steps { required, context: Vec::new() }
+    }
+
+    /// Returns the remarks on each transaction whose reads a cited fact reports. That fact comes only
+    /// with the decision, and from another node.
+    fn reads_behind_citations(&self) -> Vec<Vertex> {
+        let mut readers = Vec::new();
+        for vertex in &self.cited {
+            if let Vertex::Fact(signal) = *vertex
+                && let SignalKind::Stated(_, Fact::Own { kind, .. }) = self.run.signals[signal].what
+                && kind == Saw::INFO.kind
+            {
+                readers.extend(&self.statement(signal).subjects);
+            }
+        }
+        let is_reader = |key: i64| readers.contains(&Subject::Request(key));
+        let notes = self.run.record.work.iter().enumerate().filter(|(_, note)| {
+            let Work::Remark { key: Some(key), .. } = note.work else { return false };
+            note.at <= self.horizon && key.as_int().is_some_and(is_reader)
+        });
+        notes.map(|(index, _)| Vertex::Note(index)).collect()
     }
 
     /// Returns the first timer of each type whose handler has logged a decision that no fact reports, and

@@ -156,7 +156,7 @@ impl ProtocolGraph<'_> {
         let mut general = Set::new();
         let mut edges = Vec::new();
         for (index, note) in self.run.record.work.iter().enumerate().rev() {
-            let Work::Remark { text, key, expired } = &note.work else { continue };
+            let Work::Remark { text, key, expired, .. } = &note.work else { continue };
             let remark = (note.node, text);
             // Only for a witness without a subject may the expiry of any state matter.
             let is_routine = expired.and_then(subject_of).is_some() && !self.subjects.is_empty();

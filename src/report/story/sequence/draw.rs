@@ -6,18 +6,15 @@
 
 use super::{
     super::step::{ArrowStyle, Shape},
-    Partition, Row, Sequence,
+    Lane, Partition, Row, Sequence,
     flights::FarEnd,
 };
-use crate::{
-    engine::network::Endpoint,
-    report::{
-        causality::faults::node_at,
-        labels::{block_width, fit_lines, shorten, text_width},
-        picture::{BADGE_RADIUS, FONT_SIZE, LINE_HEIGHT, MARGIN, Picture, Width},
-        prelude::*,
-        svg::{PathKind, Point, point},
-    },
+use crate::report::{
+    causality::faults::node_at,
+    labels::{block_width, fit_lines, shorten, text_width},
+    picture::{BADGE_RADIUS, FONT_SIZE, LINE_HEIGHT, MARGIN, Picture, Width},
+    prelude::*,
+    svg::{PathKind, Point, point},
 };
 
 /// The space inside a note, and that between rows.
@@ -41,7 +38,7 @@ const HEAD: f64 = 4.0;
 /// The rows under construction.
 struct Canvas<'a> {
     svg: SvgWriter,
-    lanes: &'a [Endpoint],
+    lanes: &'a [Lane],
     /// The horizontal extent of the lanes.
     left: f64,
     right: f64,
@@ -200,7 +197,8 @@ impl Canvas<'_> {
         (self.right - self.left) / self.lanes.len() as f64
     }
 
-    fn x(&self, lane: Endpoint) -> f64 {
+    fn x(&self, lane: impl Into<Lane>) -> f64 {
+        let lane = lane.into();
         let index = self.lanes.iter().position(|it| *it == lane).expect("each mark has its lanes");
         self.left + self.pitch() * (index as f64 + 0.5)
     }
@@ -222,7 +220,7 @@ impl Canvas<'_> {
         self.y += MARGIN;
         self.svg.group("lanes", "");
         for &lane in self.lanes {
-            let name = shorten(&run.catalog.endpoint(lane), FONT_SIZE, 160.0);
+            let name = shorten(&lane.name(run), FONT_SIZE, 160.0);
             let width = BOLD * text_width(&name, FONT_SIZE) + 3.0 * PADDING;
             let left = self.inside(self.x(lane), width);
             let line = ends.iter().position(|end| *end < left).unwrap_or(ends.len());
@@ -367,7 +365,7 @@ impl Canvas<'_> {
         let is_missing = row.step.kind == StepKind::Missing;
         let top = self.y;
         for mark in &row.marks {
-            let x = self.x(mark.shape.lanes()[0]);
+            let x = self.x(Lane::of_note(mark));
             let symbol = match mark.shape {
                 Shape::Sync(_) => "■ ",
                 Shape::Outage(_) => "✖ ",

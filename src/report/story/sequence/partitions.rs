@@ -10,7 +10,7 @@
 
 use super::{
     super::step::{ArrowStyle, Shape},
-    Row,
+    Lane, Row,
 };
 use crate::{
     engine::network::Endpoint,
@@ -63,9 +63,10 @@ impl Partition {
     }
 
     /// Returns the number of lanes to the left of the wall.
-    pub(super) fn wall(&self, lanes: &[Endpoint]) -> Option<usize> {
-        let first = lanes.iter().position(|lane| self.far_side.contains(lane))?;
-        (first + self.far_side.len() == lanes.len()).then_some(first)
+    pub(super) fn wall(&self, lanes: &[Lane]) -> Option<usize> {
+        let is_far = |lane: &Lane| self.far_side.contains(&lane.endpoint);
+        let first = lanes.iter().position(is_far)?;
+        lanes[first..].iter().all(is_far).then_some(first)
     }
 }
 
