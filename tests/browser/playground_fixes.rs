@@ -140,6 +140,21 @@ fn the_page_calls_a_change_a_fix_only_if_the_command_does() {
 
 #[test]
 #[ignore = "needs Chromium"]
+fn a_fix_that_leaves_a_shrunk_run_untested_is_applied_to_the_run_before_shrinking() {
+    let case = Case::edited("fsync", "wal/swarm", &[r#"ablate=["StopAfterFailedSync"]"#]);
+    with_playground(|page| {
+        page.open_text(&case.name, &case.text);
+        for control in ["#find", "#shrink", "#why", "#explain-origin"] {
+            page.click(control);
+        }
+        page.click("#causes [data-group=fix] li button");
+        assert_eq!(outcome(page), "holds");
+        assert!(page.run_download(&[]).status.success());
+    });
+}
+
+#[test]
+#[ignore = "needs Chromium"]
 fn the_page_gives_the_verdicts_of_run() {
     with_playground(|page| {
         page.open("#scenario=two_phase_commit/happy_path");

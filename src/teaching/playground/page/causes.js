@@ -46,7 +46,7 @@ function apply({ group, change, further_sets: sets }, text) {
 /** @param {Offer} offer */
 function offerItem(offer) {
   const { change, remarks, text } = offer;
-  const lines = text === null ? [...remarks, "This seed does not pass with it: a verdict is violated or undecided."] : remarks;
+  const lines = text === null ? [...remarks, "It cannot be applied here: this run would still violate a property, or would no longer test any."] : remarks;
   return html(
     "li",
     { class: "entry heading", "data-change": change },
@@ -61,15 +61,34 @@ function offerItem(offer) {
  */
 const reportOf = (text) => text.split(/^( +(?:near runs: )?splitbrain .*)$/m).flatMap((part, index) => (index % 2 ? [part] : prose(part)));
 
-/** @param {Explanation} explanation */
-export function showCauses({ text, offers, is_too_rare: isTooRare, untried, timed_out: timedOut }) {
+/** @param {() => void} explainOrigin */
+function originNote(explainOrigin) {
+  const click = () => {
+    dialog.close();
+    explainOrigin();
+  };
+  return html(
+    "p",
+    {},
+    "A shrunk run can be too small to test its own fix. ",
+    button({ id: "explain-origin", class: "primary", click }, "Ask about the run before Shrink"),
+  );
+}
+
+/**
+ * @param {Explanation} explanation
+ * @param {(() => void) | null} explainOrigin Set if the run has been shrunk.
+ */
+export function showCauses({ text, offers, is_too_rare: isTooRare, untried, timed_out: timedOut }, explainOrigin) {
   const groups = Object.entries(GROUPS).map(([group, [heading, meaning]]) => {
     const items = offers.filter((offer) => offer.group === group).map(offerItem);
     return items.length > 0 && html("section", { "data-group": group }, html("h3", {}, heading), html("p", { class: "quiet" }, meaning), html("ul", { class: "plain" }, ...items));
   });
   const hasFix = offers.some(({ group }) => group === "fix");
+  const canApplyFix = offers.some((offer) => offer.group === "fix" && offer.text !== null);
   fill(
     byId("causes-body"),
+    hasFix && !canApplyFix && explainOrigin && originNote(explainOrigin),
     (timedOut || (untried > 0 && !hasFix)) && html(
       "p",
       { id: "incomplete" },

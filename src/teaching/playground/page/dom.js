@@ -150,3 +150,11 @@ export const truncated = (nanoseconds, decimals) => (Math.floor(nanoseconds / 10
  * @param {number} nanoseconds
  */
 export const seconds = (nanoseconds, decimals = 3) => `${truncated(nanoseconds, decimals)} s`;
+
+/**
+ * Focuses an element if a redraw has removed the one that had the focus.
+ * @param {HTMLElement} element
+ */
+export function rescueFocus(element) {
+  if (document.activeElement === document.body) element.focus();
+}

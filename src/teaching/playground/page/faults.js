@@ -1,7 +1,7 @@
 // The scenario's fault rules, with links to their injections and a button to remove each.
 
 import { perform } from "./activity.js";
-import { button, byId, fill, html, plural } from "./dom.js";
+import { button, byId, fill, html, plural, rescueFocus } from "./dom.js";
 import { timeLink } from "./overview.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
@@ -24,7 +24,7 @@ function faultItem({ run, events }, { id, text, injected, event: sent, chaos }) 
   const verb = chaos ? "Switch off" : "Remove";
   const remove = async () => {
     await perform("Simulating", (task) => session.edit([chaos ? { type: "set", path: chaos.path, value: "false" } : { type: "remove_fault", id }], task));
-    byId("tab-faults").focus();
+    rescueFocus(byId("tab-faults"));
   };
   return html(
     "li",

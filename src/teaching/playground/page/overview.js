@@ -1,7 +1,7 @@
 // The result of the run: a summary that is always visible, and a panel with every verdict.
 
 import { perform } from "./activity.js";
-import { button, byId, fill, html, plural, prose, seconds } from "./dom.js";
+import { button, byId, fill, html, plural, prose, rescueFocus, seconds } from "./dom.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
 import { storyList } from "./story.js";
@@ -129,7 +129,10 @@ function summaryOf(run) {
   const heading = outcome === "holds" ? "✓ No violation in this run"
     : outcome === "unmet" ? "The expected violation does not occur"
     : `? Undecided: ${run.expectation.reason || "nothing is checked"}`;
-  const expectHolds = () => perform("Simulating", (task) => session.edit([{ type: "set", path: "expect", value: "Holds" }], task));
+  const expectHolds = async () => {
+    await perform("Simulating", (task) => session.edit([{ type: "set", path: "expect", value: "Holds" }], task));
+    rescueFocus(byId("find"));
+  };
   return [
     html("h2", {}, ...prose(heading)),
     html("p", {}, counts.join(", ") || "The scenario has no checks."),

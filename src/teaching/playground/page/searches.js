@@ -79,11 +79,18 @@ async function find(task) {
   notify(`${addsChaos ? added : ""}Seed ${found.seed} violates ${found.properties.join(", ")}. Tried ${plural(tried, "seed")}.`);
 }
 
+/**
+ * The latest shrunk text, and the run from which it came.
+ * @type {{text: string, origin: typeof session.draft} | null}
+ */
+let shrunk = null;
+
 /** @param {Task} task */
 async function shrink(task) {
   const { draft, run: before } = session;
   const { text, seed, runs, minimal, timed_out: timedOut } = await backend.request({ type: "shrink", ...subjectOf(draft) }, reporting(task, "Shrinking"));
   await session.open({ name: draft.name, text, seed, shipped: false }, task);
+  shrunk = { text, origin: shrunk?.text === draft.text ? shrunk.origin : draft };
   showViolation();
   if (!before || !session.run) return;
   const { page, faults } = session.run;
@@ -94,7 +101,17 @@ async function shrink(task) {
 
 /** @param {Task} task */
 async function why(task) {
-  showCauses(await backend.request({ type: "why", ...subjectOf(session.draft) }, reporting(task, "Finding causes")));
+  const explanation = await backend.request({ type: "why", ...subjectOf(session.draft) }, reporting(task, "Finding causes"));
+  const origin = shrunk?.text === session.draft.text ? shrunk.origin : null;
+  showCauses(explanation, origin && (() => explainOrigin(origin)));
+}
+
+/** @param {typeof session.draft} origin */
+function explainOrigin(origin) {
+  lockTextDuring(perform("Finding causes", async (task) => {
+    await session.open(origin, task);
+    await why(task);
+  }));
 }
 
 byId("find").addEventListener("click", () => lockTextDuring(perform("Searching", find)));

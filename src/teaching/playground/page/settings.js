@@ -125,7 +125,7 @@ function settingItem(saved) {
   assign(control, { id: `set-${path}`, "aria-describedby": `about-${path} error-${path}`, "aria-invalid": Boolean(entry?.error) && "true" });
   return html(
     "li",
-    { class: "entry setting" },
+    { id: `setting-${path}`, class: "entry setting" },
     html("label", { for: control.id, class: written && "written" }, ...label),
     control,
     ...accessories,
