@@ -53,6 +53,8 @@ mod guarantees;
 
 mod application;
 
+mod captions;
+
 mod mover;
 
 mod store;
@@ -364,7 +366,10 @@ impl Protocol for Migration {
     }
 
     fn declarations(_: &Config) -> Declarations {
-        crate::vocabulary::declare(events::MIGRATION)
+        Declarations {
+            caption: Some(captions::caption),
+            ..crate::vocabulary::declare(events::MIGRATION)
+        }
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

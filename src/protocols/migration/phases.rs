@@ -83,6 +83,10 @@ pub(super) struct StoreRouting {
 }
 
 impl MigrationStage {
+    pub(super) fn is_rolling_back(&self) -> bool {
+        self.heading == Direction::Back
+    }
+
     pub(super) fn first(tables: u16) -> Self {
         let phase = Phase::OldOnly;
         let heading = Direction::Forth;
