@@ -20,6 +20,7 @@
 //! Based on Gray & Reuter (1993), *Transaction Processing*, chapter 8. Limits: there are no range
 //! or intention locks, and a transaction waits for one lock at a time.
 
+use crate::base::list::List;
 use crate::base::{cycle::cycle_through, ids::TxnId, table::Table};
 use serde::{Deserialize, Serialize};
 
@@ -52,9 +53,9 @@ pub struct Locks<R> {
 
 #[derive(Clone, Debug, Default, Serialize)]
 struct LockQueue {
-    holders: Vec<LockRequest>,
+    holders: List<LockRequest>,
     /// Upgrades first, then other requests in arrival order.
-    waiting: Vec<LockRequest>,
+    waiting: List<LockRequest>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

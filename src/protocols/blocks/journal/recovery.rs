@@ -38,7 +38,7 @@ pub struct Entry {
     /// The log sequence number.
     pub lsn: Lsn,
     /// The bytes that the embedding protocol appended.
-    pub payload: Vec<u8>,
+    pub payload: List<u8>,
 }
 
 /// A log that passed verification.
@@ -243,7 +243,7 @@ impl<'a> FrameChainReader<'a> {
         }
         let log = &mut self.log;
         if frame.kind == Kind::Change {
-            log.entries.push(Entry { lsn: frame.lsn, payload: List::from(frame.payload).into() });
+            log.entries.push(Entry { lsn: frame.lsn, payload: List::from(frame.payload) });
         }
         log.last = frame.lsn;
         log.synced = log.synced.max(frame.synced);
