@@ -83,6 +83,8 @@ pub(crate) fn scenario_syntax(text: &str, node: &SyntaxNode, schema: Option<Sche
             format!("{}({content})", name.filter(|_| !is_struct).unwrap_or_default())
         }
         SyntaxKind::List(_) => format!("[{content}]"),
+        // Its parentheses may have a comment.
+        SyntaxKind::Unit if node.body.is_some() => format!("{}()", name.unwrap_or_default()),
         _ => node.text(text).to_owned(),
     }
 }

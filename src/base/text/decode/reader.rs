@@ -498,7 +498,9 @@ impl<'de> Deserializer<'de> for Reader<'_> {
             SyntaxKind::Scalar if matches!(text, "true" | "false") => {
                 self.deserialize_bool(visitor)
             }
-            SyntaxKind::Scalar if text.ends_with('"') => self.deserialize_str(visitor),
+            SyntaxKind::Scalar if text.trim_end_matches('#').ends_with('"') => {
+                self.deserialize_str(visitor)
+            }
             SyntaxKind::Scalar if text.ends_with('\'') => self.deserialize_char(visitor),
             SyntaxKind::Scalar => match (self.scalar("a number", 1), self.scalar("a number", 1)) {
                 (Ok(whole), _) => visitor.visit_u64(whole),
