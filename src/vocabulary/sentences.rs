@@ -166,7 +166,7 @@ fn describe_shared_fact(catalog: &Catalog, fact: Fact) -> String {
         Fact::Voted(txn, Vote::No) => format!("voted no on {txn}"),
         Fact::Decided(txn, Decision::Commit) => format!("decided commit on {txn}"),
         Fact::Decided(txn, Decision::Abort) => format!("decided abort on {txn}"),
-        Fact::Declined(txn) => format!("refused to commit {txn}, without a sync"),
+        Fact::Declined(txn) => format!("voted no on {txn} without a sync"),
         Fact::TimedOut(txn) => format!("timed out on {txn}"),
         Fact::RestsOn(txn, nodes) if nodes.len() == 1 => format!("needed 1 yes vote for {txn}"),
         Fact::RestsOn(txn, nodes) => format!("needed {} yes votes for {txn}", nodes.len()),

@@ -35,15 +35,15 @@ pub(crate) struct LockWaitTracker {
 impl LockWaitTracker {
     /// Updates the tracker with the run's next event, and reports the waits that it ends.
     pub(crate) fn on_signal(&mut self, signal: &Signal, mut on_end: impl FnMut(LockWait)) {
-        let mut end = |wait: LockWait| on_end(LockWait { until: signal.at, ..wait });
+        let mut end = |wait: LockWait, until: Time| on_end(LockWait { until, ..wait });
         if let SignalKind::Crashed(node) = signal.what {
-            self.open.extract_if(.., |wait| wait.node == node).for_each(&mut end);
+            self.open.extract_if(.., |wait| wait.node == node).for_each(|it| end(it, signal.at));
         }
         let Some(decoded) = self.decoder.feed(signal) else { return };
         let Some(WaitsFor { txn: waiter, key, blockers }) = decoded.said.decode() else { return };
         let is_own = |wait: &LockWait| (wait.node, wait.waiter) == (decoded.node, waiter);
         let is_over = |wait: &mut LockWait| is_own(wait) && !blockers.contains(&wait.blocker);
-        self.open.extract_if(.., is_over).for_each(end);
+        self.open.extract_if(.., is_over).for_each(|wait| end(wait, decoded.signal.at));
 
         let Some(key) = key else { return };
         for &blocker in &blockers {
