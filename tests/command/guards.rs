@@ -228,13 +228,13 @@ fn a_guard_of_a_counterexample_repeats_its_search() {
 fn a_weak_guard_gives_way_to_a_stronger_one_from_another_seed() {
     let guarded = Guarded::empty("stronger");
     let shrink =
-        r#"shrink two_phase_commit/swarm@72 --set ablate=["RestoreLocks"] --guard -f json"#;
+        r#"shrink two_phase_commit/swarm@395 --set ablate=["RestoreLocks"] --guard -f json"#;
     let saved = |flags: &str| -> Value {
         serde_json::from_str(&guarded.expect(0, &format!("{shrink} {flags}"))).unwrap()
     };
     let strong = saved("-o g.ron");
     let text = guarded.0.read("g.ron");
-    assert!(text.contains("seed: 72") && !text.contains("shrunk from seed 72"), "{text}");
+    assert!(text.contains("seed: 395") && !text.contains("shrunk from seed 395"), "{text}");
     assert!(strong["near_runs_failing"].as_u64().unwrap() * 20 >= 250, "{strong}");
     guarded.expect(1, "sweep g.ron -n 1");
     guarded.expect(0, &format!("sweep g.ron -n 20 {REPAIR}"));

@@ -506,7 +506,8 @@ fn require_exercised_exits_with_3_if_unmet_and_with_2_for_an_unknown_name() {
 #[ignore = "slow"]
 fn a_quarantined_failure_is_ignored_until_its_expiry_date_has_passed() {
     let home = folder("quarantine");
-    let fixed = ["sweep", SWARM, "-n", "300", BROKEN[0], BROKEN[1]];
+    // An audit of a half-committed transfer would leave `isolation` undecided.
+    let fixed = ["sweep", SWARM, "-n", "300", BROKEN[0], BROKEN[1], "--set=workload.audits=0%"];
     let json = call(&home, &[&fixed[..], &["-f", "json"]].concat()).stdout;
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     let failures = json[0]["failures"].as_array().unwrap();

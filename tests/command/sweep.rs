@@ -385,8 +385,8 @@ fn a_property_that_too_few_seeds_exercise_is_inconclusive() {
 fn a_passing_sweep_prints_a_failure_rate_bound_and_that_it_is_not_a_proof() {
     let output = call("bound", &["sweep", SWARM, "-n", "300", "--verbose"]);
     assert_eq!(output.code, Some(0), "{}", output.stdout);
-    // Only 52 seeds exercise `atomic_commit.nontriviality`, and 1 - 0.05^(1/52) is 5.6 %.
-    for words in ["at most 5.6 %", "this is not a proof", "as the scenario specifies"] {
+    // Only 53 seeds exercise `atomic_commit.nontriviality`, and 1 - 0.05^(1/53) is 5.5 %.
+    for words in ["at most 5.5 %", "this is not a proof", "as the scenario specifies"] {
         assert!(output.stdout.contains(words), "{words} is not in {}", output.stdout);
     }
 }

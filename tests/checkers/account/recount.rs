@@ -18,6 +18,7 @@ use splitbrain::{
     },
     engine::{
         events::{
+            custom::FactDecoder,
             facts::{Fact, SagaOutcome, Vote},
             operations::Operation,
             signal::SignalKind,
@@ -25,6 +26,7 @@ use splitbrain::{
         observe::trace::TraceKind,
     },
     scenario::run::Run,
+    vocabulary::patterns::WaitsFor,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,6 +93,11 @@ impl<'r> ExportedRun<'r> {
                 let size = if chart == "in_doubt" { votes } else { sample_size(doubts.len()) };
                 vec![format!("for {}", format_longest(&doubts)), size]
             }
+            "locks" if !self.lock_waits().is_empty() => {
+                let waits = self.lock_waits();
+                let count = format!("(n = {} wait{})", waits.len(), plural(waits.len()));
+                vec![format!("waited {}", format_longest(&waits)), count]
+            }
             "locks" => {
                 let locks = self.blocked_durations(|fact| match fact {
                     Fact::Stages { txn, key, .. } => Some((txn, key)),
@@ -116,6 +123,33 @@ impl<'r> ExportedRun<'r> {
             }
             _ => return None,
         })
+    }
+
+    /// Returns the length of each wait for a lock: until its node names no key for it, or crashes.
+    fn lock_waits(&self) -> Vec<u64> {
+        let mut decoder = FactDecoder::default();
+        let mut open: BTreeMap<(NodeId, TxnId), u64> = BTreeMap::new();
+        let mut lengths = Vec::new();
+        for signal in &self.run.signals {
+            let now = signal.at.as_nanos();
+            if let SignalKind::Crashed(node) = signal.what {
+                let ended = open.iter().filter(|((own, _), _)| *own == node);
+                lengths.extend(ended.map(|(_, since)| now - since));
+                open.retain(|(own, _), _| *own != node);
+            }
+            let Some(decoded) = decoder.feed(signal) else { continue };
+            match decoded.said.decode() {
+                Some(WaitsFor { txn, key: Some(_), .. }) => {
+                    open.entry((decoded.node, txn)).or_insert(now);
+                }
+                Some(WaitsFor { txn, .. }) => {
+                    lengths.extend(open.remove(&(decoded.node, txn)).map(|since| now - since));
+                }
+                None => {}
+            }
+        }
+        lengths.extend(open.values().map(|since| self.run.end.end.as_nanos() - since));
+        lengths
     }
 
     fn count_outcomes(&self, outcome: &str) -> usize {

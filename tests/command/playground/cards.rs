@@ -53,6 +53,7 @@ fn recorded_role(protocol: &str, node: &str, view: &NodeView) -> Option<&'static
             (_, "Standby") => "standby",
             (_, "Promoted") => "promoted",
             (_, "Deposed") => "deposed",
+            (_, "Undoing") => "undoing",
             (_, "RecoveryFailed") => "recovery failed",
             unknown => panic!("{unknown:?}"),
         },

@@ -265,12 +265,12 @@ fn the_violation_from_an_omitted_step_is_found_shrunk_and_explained() {
         lines.pop().unwrap()
     };
     let find =
-        |text| with_progress(json!({ "type": "find", "text": text, "from": "18", "count": 2 }));
+        |text| with_progress(json!({ "type": "find", "text": text, "from": "17", "count": 2 }));
     assert_eq!(find(&original), json!({ "tried": 2, "found": null }));
     let found = &find(&text)["found"];
-    assert_eq!(found["seed"], "19");
+    assert_eq!(found["seed"], "18");
 
-    let shrunk = with_progress(json!({ "type": "shrink", "text": text, "seed": "19" }));
+    let shrunk = with_progress(json!({ "type": "shrink", "text": text, "seed": "18" }));
     assert_eq!(shrunk["minimal"], true);
     let text = string(&shrunk["text"]);
     let run = server.run(&text);

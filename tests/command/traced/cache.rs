@@ -22,7 +22,7 @@ fn overwrite(on_failure: &str) -> String {
 /// Returns the key's file as the restart reads it, before and after these commands.
 fn read_around(name: &str, commands: &str) -> Vec<String> {
     let on_open = format!(
-        r#"[ ! -f key0 ] || {{ cp key0 /tmp/old; {commands}; cat /tmp/old key0 >"$home/observed"; }}"#
+        r#"[ ! -f key0 ] || {{ cp key0 /tmp/key0-before-drop; {commands}; cat /tmp/key0-before-drop key0 >"$home/observed"; }}"#
     );
     let folder = with_driver(name, &on_open, &overwrite(":"));
     run(&folder, 0, &[&FAILED_SYNC[..], &["--share", "."]].concat());
@@ -37,7 +37,7 @@ fn dropping_the_cache_shows_what_a_failed_sync_has_left_on_the_disk() {
 
 #[test]
 fn a_page_that_was_written_again_stays_in_the_cache() {
-    let values = read_around("rewritten", &format!("cat /tmp/old 1<>key0; {DROP}"));
+    let values = read_around("rewritten", &format!("cat /tmp/key0-before-drop 1<>key0; {DROP}"));
     assert!(values[0].contains('8') && values[0] == values[1], "{values:?}");
 }
 

@@ -262,7 +262,7 @@ fn a_node_that_refuses_serves_nothing_until_it_boots() {
 #[test]
 fn a_node_that_refuses_to_serve_loses_nothing_silently() {
     let trace = [write(1, 7), logged(P1, 1, 7), synced(P1, 1), ack(1), boot(P1), refuses(P1, 1)];
-    untested(ACKNOWLEDGED, &trace);
+    CheckCase::of("Recovery").expect_verdict(ACKNOWLEDGED, &to_signals(&trace), "holds");
     untested(READ, &trace);
 }
 
