@@ -244,13 +244,19 @@ pub struct OperationRng<'a> {
     client: ClientId,
     client_key: u64,
     nth: u64,
+    earlier_requests: u64,
 }
 
 impl<'a> OperationRng<'a> {
     /// Creates the random source for a client's `nth` operation (from 0).
     #[doc(hidden)]
     pub fn new(draws: &'a Draws, client: ClientId, nth: u64) -> Self {
-        Self { draws, client, client_key: u64::from(client.0), nth }
+        Self { draws, client, client_key: u64::from(client.0), nth, earlier_requests: 0 }
+    }
+
+    /// Returns the number of operations that all clients have invoked before this one.
+    pub(crate) fn earlier_requests(&self) -> u64 {
+        self.earlier_requests
     }
 
     /// Returns the random source for another operation of the same client.

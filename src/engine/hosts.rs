@@ -13,19 +13,20 @@
 
 mod clients;
 mod disk;
+mod lifecycle;
 mod segments;
 
 pub(crate) use segments::Parcel;
 
 use crate::{
-    base::table::Table,
+    base::{draws::below, table::Table},
     engine::{
         api::{context::Ctx, host_tracer::HostClocks},
         events::facts::Facts,
         faults::{
             chaos::Outage,
             injection::{FaultTriggerPoint, MessageFaults, TriggerPhase},
-            script::{ChoiceKey, ScriptFallback},
+            script::{ChoiceKey, ChoiceKind, ScriptFallback},
         },
         observe::trace::host_notes::{HostActivity, HostNote},
         prelude::*,
@@ -78,6 +79,8 @@ pub(crate) struct HostState {
     pub(super) outages: Vec<Outage>,
     /// For each step, the node that has reached it last.
     pub(super) last_at_step: Table<u16, NodeId>,
+    /// The servers that are meant to be down: spares, stopped ones and finished jobs.
+    retired: NodeSet,
 }
 
 /// One event of the hosts, and the interface through which a protocol handles it.
@@ -271,6 +274,23 @@ impl<P: Protocol> Hosts<'_, P> {
             let slot = self.core.schedule_event(at, EventClass::Timer, event);
             self.core.host_state().alarms.insert(number, Alarm { at, slot });
         }
+    }
+
+    /// Draws a number below `bound`, which a script can list.
+    pub(crate) fn draw(&mut self, label: &str, topic: Topic, bound: u64) -> u64 {
+        let draw = |random| below(random, bound);
+        self.core.draw_choice(NodeId(0), label, topic, ChoiceKind::Free, draw)
+    }
+
+    /// Counts a step that triggers no fault, because a driver has reached it.
+    pub(crate) fn count_step(&mut self, step: u16) {
+        self.core.observer.counters_mut().steps[usize::from(step)] += 1;
+    }
+
+    /// Notes that a program has an assertion that is to be reached, and counts if it has been.
+    pub(crate) fn count_assertion(&mut self, message: &'static str, is_reached: bool) {
+        let counts = &mut self.core.observer.counters_mut().assertions;
+        *counts.entry_or_default(message) += u64::from(is_reached);
     }
 
     /// Marks that a node has reached a step, which may trigger faults.

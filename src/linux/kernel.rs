@@ -120,10 +120,15 @@ impl Kernel {
     }
 
     /// Returns the kernel of a host in a cluster, whose sockets outlive its processes.
-    pub(crate) fn of_host(draw: u64, boot: u32, clock: Clock, mut sockets: Sockets) -> Self {
+    pub(crate) fn of_host(
+        (draw, salt): (u64, u64),
+        boot: u32,
+        clock: Clock,
+        mut sockets: Sockets,
+    ) -> Self {
         // Hosts with the same bytes would draw the same election timeouts.
         let key = digest(&(draw, boot, sockets.host.address.octets())).fold.short();
-        let random = ChaCha8Rng::seed_from_u64(key);
+        let random = ChaCha8Rng::seed_from_u64(key ^ salt);
         sockets.choices = Choices(Some(key));
         Self { clock, sockets, random, ..Self::new(KernelModel::Seeded(draw), boot, History::NONE) }
     }

@@ -10,34 +10,43 @@
 //! |---|---|
 //! | `settings`, `environment` | the scenario's roles and settings, and how a program learns them |
 //! | `cluster`, `processes` | the events of one run, and the steps of each host |
+//! | `exits`, `operator` | the ends of servers, and the steps of a person who stops and starts them |
 //! | `drivers`, `admin`, `lines` | the work of the drivers, and their format |
-//! | `log_events` | the patterns that turn a server's output into events |
+//! | `calls`, `transactions` | the requests whose lines have JSON |
+//! | `log_events`, `assertions` | the patterns that turn a program's output into events, and the lines of an SDK |
 //! | `evidence` | where the clients' values have been, for stories |
 //! | `output_tail`, `log_limit` | a program's last lines, the one that explains its exit, and those that the log keeps |
 //! | `suspects`, `answers` | the refused calls and the failed requests that make a verdict inconclusive |
-//! | `final_check` | the writes and reads with which every run ends |
+//! | `final_check` | the writes and reads with which a run ends |
+//! | `invariants` | what takes their place in a run with calls |
 //!
 //! No code here knows a particular server. The book's page on real servers is the specification.
 //!
-//! Limits: only registers and one set of items. `explore` and `matrix` need handlers, and refuse it.
+//! Limits: `explore` and `matrix` need handlers, and refuse it.
 
 mod admin;
 mod answers;
+mod assertions;
+mod calls;
 mod cluster;
 mod drivers;
 mod environment;
 mod evidence;
+mod exits;
 mod final_check;
+mod invariants;
 mod lines;
 mod log_events;
 mod log_limit;
+mod operator;
 mod output_tail;
 mod processes;
 mod settings;
 mod suspects;
+mod transactions;
 
 use crate::{
-    base::settings::Described as _,
+    base::{settings::Described as _, symbol::intern},
     engine::{
         api::{
             context::Ctx,
@@ -50,7 +59,14 @@ use crate::{
         hosts::Hosts,
     },
     protocols::prelude::*,
-    vocabulary::servers::{self, FinalItems, FinalValues, SERVERS_AGREE, Uncontacted, Unused},
+    vocabulary::{
+        calls::Call,
+        list_transactions::{FinalLists, ListsRead, Transaction},
+        servers::{
+            self, CallsOfRow, ClusterOutline, FinalItems, FinalValues, InvariantsChecked,
+            NoSuccess, SERVERS_AGREE, Traffic, Uncontacted, Unused,
+        },
+    },
 };
 use cluster::Cluster;
 use serde::{Deserialize, Serialize};
@@ -117,10 +133,25 @@ impl Protocol for Servers {
         "a cluster of real servers, traced in the program that `--program` names";
     const EXAMPLE_WORKLOAD: &'static str = r#"Appends(clients: 3, rate: "10/s")"#;
     const EXAMPLE_CHECKS: &'static str = "Cluster";
-    const UNDERSTANDS: &'static [RequestKind] =
-        &[RequestKind::Read, RequestKind::Write, RequestKind::Cas, RequestKind::Append];
-    const WORDS: &'static [&'static CustomTypeInfo] =
-        &[FinalItems::INFO, FinalValues::INFO, Uncontacted::INFO, Unused::INFO];
+    const UNDERSTANDS: &'static [RequestKind] = &[
+        RequestKind::Read,
+        RequestKind::Write,
+        RequestKind::Cas,
+        RequestKind::Append,
+        RequestKind::Word(Call::INFO),
+        RequestKind::Word(Transaction::INFO),
+    ];
+    const WORDS: &'static [&'static CustomTypeInfo] = &[
+        FinalItems::INFO,
+        FinalValues::INFO,
+        Uncontacted::INFO,
+        Unused::INFO,
+        ListsRead::INFO,
+        FinalLists::INFO,
+        InvariantsChecked::INFO,
+        NoSuccess::INFO,
+        CallsOfRow::INFO,
+    ];
     const NEEDS_PROGRAM: bool = true;
 
     type Config = Config;
@@ -138,7 +169,7 @@ impl Protocol for Servers {
     }
 
     fn bind(config: &Config, context: &mut LoadContext<'_>) -> Option<Config> {
-        config.bind(context)
+        Some(config.bind(context))
     }
 
     fn declarations(config: &Config) -> Declarations {
@@ -146,8 +177,20 @@ impl Protocol for Servers {
         let mut events = servers::events();
         events.extend(config.settings.has_admin().then(admin::event_schema));
         events.extend(patterns.iter().map(log_events::Pattern::schema));
+        events.extend(config.settings.assertions.then(assertions::event_schema));
+        let outline = ClusterOutline {
+            traffic: config.traffic.unwrap_or_default(),
+            invariants: config.settings.invariants().map(intern).collect(),
+            has_assertions: config.settings.assertions,
+        };
         Declarations {
             events,
+            requests: config.traffic.map(|traffic| match traffic {
+                Traffic::Values => &Self::UNDERSTANDS[..4],
+                Traffic::Calls => &Self::UNDERSTANDS[4..5],
+                Traffic::Transactions => &Self::UNDERSTANDS[5..],
+            }),
+            attachment: Attachment::new(outline),
             steps: STEPS
                 .into_iter()
                 .chain(patterns.iter().map(log_events::Pattern::step))
@@ -162,7 +205,10 @@ impl Protocol for Servers {
     }
 
     /// Only a run shows whether the driver sends its requests to the servers that they name.
-    fn unreachable_properties(_: &Config, _: &ScenarioInputs<'_>) -> Vec<UnreachableProperty> {
+    fn unreachable_properties(config: &Config, _: &ScenarioInputs<'_>) -> Vec<UnreachableProperty> {
+        if config.traffic == Some(Traffic::Calls) {
+            return Vec::new();
+        }
         let reason = "the driver has contacted fewer than two servers in the final check";
         vec![UnreachableProperty::certain(SERVERS_AGREE, reason)]
     }

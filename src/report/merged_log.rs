@@ -121,6 +121,7 @@ fn line_of_note(
     Some(match &note.activity {
         HostActivity::Printed(text) => line("output", text),
         HostActivity::Answered(text) => line("answer", text),
+        HostActivity::Operated(text) => line("fault", text),
         HostActivity::Failed { .. } => {
             line("failure", run.entry(note.after).map_or("", |entry| &entry.text))
         }

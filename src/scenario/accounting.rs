@@ -64,6 +64,7 @@ use crate::{
     vocabulary::blueprint::coverage::{
         ModelCoverage, findings::ModelFinding, situations::Situations,
     },
+    vocabulary::servers::Traffic,
 };
 use serde::{Serialize, Serializer};
 
@@ -314,14 +315,22 @@ impl Account {
         Self { gaps, left_out: omissions(plan, &Situations::default()), ..Self::default() }
     }
 
-    /// Says that a pass of real servers does not cover the order of their reads, if no check does.
+    /// Says that a pass of real servers does not cover the order of their reads or transactions, if no
+    /// check does.
     pub(crate) fn add_unordered_reads(&mut self, plan: &Plan) {
-        let has_reads = plan.setup.workload.asks().contains(&RequestKind::Read);
-        let is_checked = plan.checks.iter().any(|check| check.name == "Linearizable");
-        let program = TracedProgram::of(&plan.catalog).filter(|_| plan.catalog.has_hosts());
-        if let Some(program) = program.filter(|_| has_reads && !is_checked) {
-            let message = "the order of reads was not checked, so a stale read passes: add \
-                           `checks: [Linearizable]` if the servers promise that";
+        let kinds = plan.setup.workload.asks();
+        let lacks = |name| plan.checks.iter().all(|check| check.name != name);
+        let message = if kinds.contains(&RequestKind::Read) && lacks("Linearizable") {
+            "the order of reads was not checked, so a stale read passes: add `checks: [Linearizable]` \
+             if the servers promise that"
+        } else if Traffic::of(&kinds) == Traffic::Transactions && lacks("Isolation") {
+            "the isolation of transactions was not checked: add `checks: [Isolation(level: \
+             Serializable)]`, with the level that the servers promise"
+        } else {
+            return;
+        };
+        if let Some(program) = TracedProgram::of(&plan.catalog).filter(|_| plan.catalog.has_hosts())
+        {
             program.warn(message.to_owned());
             self.gaps.push(Gap::new(Severity::Warning, GapKind::Program, None, message.to_owned()));
         }

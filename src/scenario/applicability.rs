@@ -39,7 +39,8 @@ const REGISTERS: Protocols = &[
 /// Groups of checks, each with the protocols that can exercise them. Any protocol can exercise a
 /// check that is not listed.
 const EXERCISED_BY: &[(&[&str], &[Protocols])] = &[
-    (&["Durability", "Conservation", "Isolation"], &[&["TwoPhaseCommit", "Locking"]]),
+    (&["Durability", "Conservation"], &[&["TwoPhaseCommit", "Locking"]]),
+    (&["Isolation"], &[&["TwoPhaseCommit", "Locking", "Servers"]]),
     (&["AtomicCommit", "NoBlocking", "NoDeadlock", "Heuristics"], &[&["TwoPhaseCommit"]]),
     (&["Forgetting"], &[&["TwoPhaseCommit", "Outbox", "Cdc"]]),
     (&["Saga", "SagaIsolation", "Unattended"], &[SAGAS]),

@@ -25,7 +25,7 @@ use crate::{
             format::DynamicValue,
             signal::Signal,
         },
-        observe::trace::TraceKind,
+        observe::trace::{TraceEntry, TraceKind},
     },
     scenario::prelude::*,
     vocabulary::sentences::describe_value,
@@ -54,7 +54,10 @@ impl<'a> CustomHistory<'a> {
             }
         }
         let ends = run.entries.iter().filter(|entry| entry.kind == TraceKind::End);
-        history.heard.extend(ends.filter_map(|entry| responses.remove(&entry.cause)));
+        // A driver's answer is no message, so its value belongs to the end itself.
+        let is_of_drivers = run.catalog.has_hosts();
+        let source = |end: &TraceEntry| if is_of_drivers { end.event } else { end.cause };
+        history.heard.extend(ends.filter_map(|end| responses.remove(&source(end))));
         history
     }
 

@@ -18,21 +18,31 @@ use crate::{
         CrashPoint, EventFilter, FaultCondition, FaultRule, TriggerEvent, last::LastAtStep,
     },
     protocols::blocks::rpc::Backoff,
-    scenario::prelude::*,
+    scenario::{prelude::*, run::PANIC},
+    vocabulary::servers::ASSERTIONS,
 };
 
 /// Each has a process and an address.
 const CLIENTS_MAX: u16 = 64;
 
 /// Appends the check that every run of servers has, unless `checks` lists it.
-pub(super) fn add_check(checks: &mut Vec<ConfiguredCheck>, protocol: Span) {
+/// Returns the error of an invariant that has the name of another property.
+pub(super) fn add_check(
+    checks: &mut Vec<ConfiguredCheck>,
+    catalog: Option<&Catalog>,
+    protocol: Span,
+) -> Option<Diagnostic> {
     if checks.iter().all(|check| check.name != cluster::ENTRY.name) {
-        checks.push(ConfiguredCheck::unlisted(
-            &cluster::ENTRY,
-            cluster::ENTRY.properties,
-            protocol,
-        ));
+        let properties = catalog.map_or(cluster::ENTRY.properties, cluster::properties);
+        checks.push(ConfiguredCheck::unlisted(&cluster::ENTRY, properties, protocol));
     }
+    let others = checks.iter().filter(|check| check.name != cluster::ENTRY.name);
+    let taken = others.flat_map(|check| check.properties).chain(cluster::ENTRY.properties);
+    let taken: Vec<&str> = taken.map(|info| info.name).chain([ASSERTIONS, PANIC]).collect();
+    let name = catalog?.cluster_outline()?.invariants.iter().find(|name| taken.contains(name))?;
+    let message = format!("the invariant `{name}` has the name of another property");
+    let error = Diagnostic::error(Code::BadSetting, protocol, message).label("here");
+    Some(error.help("rename it in `finally` or `always`, and in the driver"))
 }
 
 /// Makes a run end with the repair of all faults, and then the final check.

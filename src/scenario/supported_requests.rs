@@ -34,7 +34,7 @@ pub(super) fn unsupported_request_errors(
     }
     let known = supported.iter().map(|kind| format!("`{}`", kind.name())).collect::<Vec<_>>();
     let compatible = registry.workloads().iter().filter(|entry| {
-        let issued = default_requests(entry);
+        let issued = typical_requests(entry);
         !issued.is_empty() && issued.iter().all(is_supported)
     });
     let compatible = compatible.map(|entry| format!("`{}`", entry.name)).collect::<Vec<_>>();
@@ -67,10 +67,7 @@ pub(super) fn workloads_for(
     let is_supported = |issued: &RequestKind| supported.iter().any(|known| known.is(*issued));
     let fits = |entry: &&crate::protocols::workload::WorkloadEntry| {
         let is_usual = protocol.example().workload.split('(').next() == Some(entry.name);
-        let mut issued = default_requests(entry);
-        if issued.is_empty() {
-            issued = requests_with(entry, r#"rate: "1/s""#);
-        }
+        let issued = typical_requests(entry);
         // A list of requests can hold any.
         let is_possible =
             entry.name == "Requests" || !issued.is_empty() && issued.iter().all(is_supported);
@@ -90,6 +87,12 @@ pub(crate) fn workloads_issuing(registry: &Registry, request: &str) -> Vec<Strin
 /// Returns a workload's request kinds with default settings. Empty if it has required settings.
 fn default_requests(entry: &crate::protocols::workload::WorkloadEntry) -> Vec<RequestKind> {
     requests_with(entry, "")
+}
+
+/// Like [`default_requests`], but tries the settings that built-in workloads require.
+fn typical_requests(entry: &crate::protocols::workload::WorkloadEntry) -> Vec<RequestKind> {
+    let all = ["", r#"rate: "1/s""#, r#"[(to: "a.b")]"#].map(|it| requests_with(entry, it));
+    all.into_iter().find(|kinds| !kinds.is_empty()).unwrap_or_default()
 }
 
 fn requests_with(

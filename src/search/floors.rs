@@ -5,6 +5,7 @@
 //!   12                 every property in 12 seeds, if all are expected to hold
 //!   5%                 the same, as a fraction of the seeds
 //!   durability=10%     this property or fault rule, regardless of the expectation
+//!   assertion:TEXT=1   the `sometimes` or `reachable` assertion of a real program with this message
 //! ```
 //!
 //! A sweep below a floor is inconclusive. An unnamed floor overrides the scenario's `exercised`,
@@ -12,8 +13,10 @@
 //! scenarios that expect a violation, since their other properties need not be exercised. Floors
 //! count seeds rather than occurrences, so that a single long run cannot meet them.
 
-use crate::{base::quantity::Probability, search::prelude::*};
+use crate::{base::quantity::Probability, search::prelude::*, vocabulary::servers::ASSERTIONS};
 use std::{fmt, str::FromStr};
+
+const ASSERTION_PREFIX: &str = "assertion:";
 
 /// The minimum number of seeds that must exercise a property or fault rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,9 +53,20 @@ impl SeedThreshold {
 }
 
 impl CoverageFloor {
-    /// Returns how many seeds exercised the named property or fault rule, or `None` if it is
+    /// Returns the property or fault rule that a scenario must have for this floor. Only its runs show
+    /// which assertions a program has.
+    pub(crate) fn subject(&self) -> Option<&str> {
+        let name = self.of.as_deref()?;
+        Some(if name.starts_with(ASSERTION_PREFIX) { ASSERTIONS } else { name })
+    }
+
+    /// Returns how many seeds exercised the named property, fault rule or assertion, or `None` if it is
     /// unknown.
     pub fn seen(name: &str, stats: &SweepStats) -> Option<u64> {
+        if let Some(message) = name.strip_prefix(ASSERTION_PREFIX) {
+            let seeds = stats.log_events.get(message).map_or(0, |reached| reached.seeds);
+            return stats.properties.contains_key(ASSERTIONS).then_some(seeds);
+        }
         let property = stats.properties.get(name).map(|property| property.exercised);
         property.or_else(|| stats.rules.get(name).map(|rule| rule.effective))
     }

@@ -5,12 +5,8 @@
 use super::sweep_stats::{Occurrences, SweepStats, entry};
 use crate::{
     base::{table::Table, text::plural::plural},
-    engine::{
-        events::{operations::HistoryEntry, request_kinds::RequestKind},
-        observe::counters::Counters,
-        sim::runner::Catalog,
-    },
-    vocabulary::servers::is_answered,
+    engine::{events::operations::HistoryEntry, observe::counters::Counters, sim::runner::Catalog},
+    vocabulary::servers::{is_answered, kind_name},
 };
 
 /// How often a log event has occurred.
@@ -38,7 +34,7 @@ impl SweepStats {
         }
         let mut answers = Table::<&str, u64>::new();
         for request in history {
-            let kind = RequestKind::of(request.operation).name();
+            let kind = kind_name(request.operation);
             *answers.entry_or_default(kind) += u64::from(is_answered(request));
         }
         for (kind, count) in answers {

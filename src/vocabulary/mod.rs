@@ -7,6 +7,7 @@ pub(crate) mod accesses;
 pub(crate) mod blueprint;
 pub(crate) mod calls;
 pub(crate) mod events;
+pub(crate) mod list_transactions;
 pub mod orders;
 pub mod patterns;
 pub(crate) mod raft;

@@ -12,11 +12,15 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod bounds;
+mod events;
 mod faults;
+mod invariants;
 mod laws;
 mod mistakes;
+mod operator;
 mod reports;
 mod sweeps;
+mod transactions;
 mod variants;
 mod verdicts;
 

@@ -28,7 +28,7 @@ use crate::{
         named::{EVENT, find_in_map, take_map},
         request_kinds::RequestKind,
     },
-    vocabulary::{blueprint::events::EventKind, sentences::describe_event},
+    vocabulary::{blueprint::events::EventKind, sentences::describe_event, servers::CALL_RESULT},
 };
 use std::sync::Arc;
 
@@ -65,6 +65,8 @@ struct Selection {
     custom: Vec<(Origin, u16, usize)>,
     /// `None` selects every emitted event.
     named: Option<Vec<Symbol>>,
+    /// The name of the results of real programs' calls, if responses are selected.
+    result: Option<Symbol>,
 }
 
 /// The selected events of one run.
@@ -77,6 +79,8 @@ pub(crate) struct Recorder {
     decoder: FactDecoder,
     /// The request of each operation that has not ended.
     pending: Table<OpId, EventIndex>,
+    /// The numbers of the next response, if it has fields besides those of its request.
+    answered: Option<(u32, u32)>,
     /// Whether the last record is a custom request, whose fields follow in the next signals.
     awaits_fields: bool,
     faults_ended_at: Option<Time>,
@@ -106,6 +110,9 @@ impl Recorder {
             facts: [None; FactKind::COUNT],
             custom: Vec::new(),
             named: names.map(|names| names.iter().map(|name| Symbol::new(name)).collect()),
+            result: position(General::Response.name())
+                .filter(|_| types.catalog.has_hosts())
+                .map(|_| Symbol::new(CALL_RESULT)),
         };
         for (index, event) in (0..).zip(&types.derived) {
             match (event.origin, position(event.name)) {
@@ -123,6 +130,7 @@ impl Recorder {
             numbers: Vec::new(),
             decoder: FactDecoder::default(),
             pending: Table::new(),
+            answered: None,
             awaits_fields: false,
             faults_ended_at: None,
             is_idle: true,
@@ -135,6 +143,7 @@ impl Recorder {
         self.numbers.clear();
         self.pending.clear();
         self.emitted.clear();
+        self.answered = None;
         self.decoder = FactDecoder::default();
         (self.awaits_fields, self.faults_ended_at, self.is_idle) = (false, None, true);
     }
@@ -250,7 +259,8 @@ impl Recorder {
         let request = self.records[self.pending.remove(&op)? as usize];
         let RecordKind::Client(client, index, _) = request.kind else { return None };
         let kind = RecordKind::Client(client, index, Some(outcome));
-        self.records.push(Record { at: signal.at, event: signal.event, kind, ..request });
+        let numbers = self.answered.take().unwrap_or(request.numbers);
+        self.records.push(Record { at: signal.at, event: signal.event, kind, numbers, op });
         Some((self.records.len() as EventIndex - 1, name))
     }
 
@@ -267,7 +277,9 @@ impl Recorder {
             if self.types.is_open {
                 self.emitted.insert(Symbol::from_bits(value as u64));
             }
-            self.named_position(value)?;
+            if self.selection.result.is_none_or(|result| result.bits() != value as u64) {
+                self.named_position(value)?;
+            }
         } else if !is_continuation(kind) && !self.awaits_fields {
             self.selection.custom.iter().find(|(origin, ..)| origin.tag() == Some(kind))?;
         }
@@ -275,6 +287,10 @@ impl Recorder {
             self.decoder.feed_parts(signal, rest)?.clone();
         let op = match role {
             ValueRole::Asks(_) => return self.complete_request(&numbers),
+            ValueRole::Answers(op) if kind == EVENT.kind => {
+                self.answered = self.join_result(op, &numbers);
+                return None;
+            }
             ValueRole::Answers(op) => Some(op),
             ValueRole::States => None,
         };
@@ -287,6 +303,15 @@ impl Recorder {
             (RecordKind::Derived(node, index), name)
         };
         Some((self.push(&signal, record, op.unwrap_or_default(), &numbers), name))
+    }
+
+    /// Stores the fields of a call together with those of its result. Both are a name and a map.
+    fn join_result(&mut self, op: OpId, result: &[i64]) -> Option<(u32, u32)> {
+        let mut joined = self.record(*self.pending.get(&op)?).1.to_vec();
+        let [_, count, fields @ ..] = result else { return None };
+        *joined.get_mut(1)? += count;
+        joined.extend(fields);
+        Some(self.store(&joined))
     }
 
     fn complete_request(&mut self, numbers: &[i64]) -> Option<Selected> {

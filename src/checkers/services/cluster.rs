@@ -10,13 +10,18 @@
 //! Every scenario of `Servers` has this check, listed or not. `AdditionsKept` does not fit, since it
 //! reads the nodes' own facts, and accepts an item that any one replica has.
 //!
+//! The appends of transactions count as items. With calls, the user's invariants take the place of the
+//! properties about writes (`own_properties`).
+//!
 //! Limits: a write that is lost, and then overwritten, shows only to `Linearizable`.
 
 mod final_state;
+mod own_properties;
 #[cfg(test)]
 mod tests;
 
 use crate::{
+    base::symbol::intern_list,
     checkers::{
         Verdict,
         prelude::*,
@@ -30,12 +35,15 @@ use crate::{
         custom::DecodedValue,
         named::{EventValue, NamedEvent},
     },
+    vocabulary::list_transactions::FinalLists,
     vocabulary::servers::{
-        EXIT, FOREIGN_VALUE, FinalItems, FinalValues, NO_RECOVERY, SERVERS_AGREE, Uncontacted,
-        Unused, text_of, without_numbers,
+        ASSERTION, CallsOfRow, EXIT, FOREIGN_VALUE, FinalItems, FinalValues, INVARIANT,
+        InvariantsChecked, NO_RECOVERY, NoSuccess, SERVERS_AGREE, Traffic, Uncontacted, Unused,
+        text_of, value_of, without_numbers,
     },
 };
 use final_state::{FinalState, Reading};
+use own_properties::OwnProperties;
 use std::sync::Arc;
 
 const NO_EXITS: &str = "no_exits";
@@ -43,6 +51,8 @@ pub(crate) const RECOVERS: &str = "recovers";
 const WRITES_KEPT: &str = "writes_kept";
 const NO_PHANTOMS: &str = "no_phantoms";
 const SOURCE: &str = "Kingsbury, Jepsen's tests of sets";
+const NO_SUCCESSFUL_WRITE: &str = "no write of a client has succeeded, so the run proves nothing";
+const NO_SUCCESSFUL_CALL: &str = "no call has succeeded, so the run proves nothing";
 
 /// The check's registry entry.
 pub(crate) const ENTRY: CheckEntry = CheckEntry {
@@ -50,13 +60,13 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     properties: &[
         PropertyInfo {
             name: NO_EXITS,
-            demands: "no server's program ends by itself, and none of its children dies of a fault signal or an abort, unless a fault of its disk explains that",
+            demands: "no server's program ends by itself, and none of its children dies of a fault signal or an abort, unless a fault of its disk, `exits` or the operator explains that",
             exercised_by: "boots of servers",
             source: "Candea & Fox 2003, Crash-Only Software",
         },
         PropertyInfo {
             name: RECOVERS,
-            demands: "after the last fault, a server accepts a write, and every serving one returns it",
+            demands: "after the last fault, a server accepts a write, and every serving one returns it; with calls, the driver answers `check`. The operator's steps complete",
             exercised_by: "final checks",
             source: "Alpern & Schneider 1985, Defining Liveness",
         },
@@ -89,13 +99,23 @@ pub(crate) fn checker(catalog: &Arc<Catalog>) -> Box<dyn Checker> {
     Box::new(Cluster::new(Arc::clone(catalog)))
 }
 
+/// Returns the properties that a cluster's workload and settings give it.
+pub(crate) fn properties(catalog: &Catalog) -> &'static [PropertyInfo] {
+    let Some(outline) = catalog.cluster_outline() else { return ENTRY.properties };
+    let mut all = ENTRY.properties.to_vec();
+    if outline.traffic == Traffic::Calls {
+        all.retain(|info| [NO_EXITS, RECOVERS].contains(&info.name));
+    }
+    all.extend(outline.invariants.iter().map(|name| own_properties::invariant(name)));
+    all.extend(outline.has_assertions.then_some(own_properties::ASSERTIONS));
+    intern_list(all)
+}
+
 /// Returns whether a run has neither a successful write nor a violation.
 pub(crate) fn proves_nothing(results: &[CheckResult]) -> bool {
-    // `writes_kept` is unknown for no other reason.
-    let has_no_write = results.iter().any(|result| {
-        result.property == WRITES_KEPT
-            && matches!(result.verdict, Verdict::Unknown(_))
-            && result.exercised == 0
+    let has_no_write = results.iter().any(|result| match &result.verdict {
+        Verdict::Unknown(reason) => [NO_SUCCESSFUL_WRITE, NO_SUCCESSFUL_CALL].contains(&&**reason),
+        _ => false,
     });
     has_no_write && !results.iter().any(|result| matches!(result.verdict, Verdict::Violated(_)))
 }
@@ -116,13 +136,13 @@ struct Cluster {
     uncontacted: u64,
     /// The first of them that no host has sent any bytes.
     unused: Option<NodeId>,
+    own: OwnProperties,
+    has_checked_invariants: bool,
+    has_no_successful_call: bool,
 }
 
 fn is_explained(event: &NamedEvent) -> bool {
-    event
-        .fields
-        .iter()
-        .any(|(name, value)| name.as_str() == "explained" && *value == EventValue::Bool(true))
+    value_of(event, "explained") == Some(&EventValue::Bool(true))
 }
 
 impl Cluster {
@@ -138,6 +158,9 @@ impl Cluster {
             no_recovery: None,
             uncontacted: 0,
             unused: None,
+            own: OwnProperties::default(),
+            has_checked_invariants: false,
+            has_no_successful_call: false,
         }
     }
 
@@ -151,10 +174,19 @@ impl Cluster {
         } else if let Some(FinalValues { keys, values }) = said.decode() {
             let content = keys.iter().copied().zip(values.iter().copied()).collect();
             self.state.registers.push(Reading { node, signal, content });
+        } else if let Some(FinalLists { keys, lists }) = said.decode() {
+            let content = keys.iter().copied().zip(lists).collect();
+            self.state.lists.push(Reading { node, signal, content });
         } else if let Some(Uncontacted {}) = said.decode() {
             self.uncontacted += 1;
         } else if let Some(Unused {}) = said.decode() {
             self.unused.get_or_insert(node);
+        } else if let Some(InvariantsChecked {}) = said.decode() {
+            self.has_checked_invariants = true;
+        } else if let Some(NoSuccess {}) = said.decode() {
+            self.has_no_successful_call = true;
+        } else if let Some(CallsOfRow { calls }) = said.decode() {
+            self.own.calls_of_row = calls;
         } else if let Some(event) = NamedEvent::decode(&said) {
             self.read_event(node, signal, &event);
         }
@@ -180,6 +212,8 @@ impl Cluster {
                 );
                 self.foreign_value = Some(witness(message, &[signal]));
             }
+            INVARIANT => self.own.read_invariant(signal, event),
+            ASSERTION => self.own.read_assertion(signal, event),
             NO_RECOVERY => {
                 let message = format!(
                     "the cluster had not recovered by {}; at the last attempt, {}",
@@ -199,7 +233,7 @@ impl Cluster {
     }
 
     fn recovery_result(&self) -> CheckResult {
-        let count = u64::from(0 < self.state.server_count());
+        let count = u64::from(0 < self.state.server_count() || self.has_checked_invariants);
         let note = pluralize(count, "final check", "final checks") + " completed";
         match self.no_recovery.clone() {
             Some((witness, true)) => {
@@ -211,6 +245,9 @@ impl Cluster {
                     verdict: Verdict::Unknown(reason),
                     ..check_result(RECOVERS, None, 0, note)
                 }
+            }
+            None if self.has_no_successful_call => {
+                CheckResult::new(RECOVERS, Verdict::Unknown(NO_SUCCESSFUL_CALL.to_owned()), 0, note)
             }
             other => check_result(RECOVERS, other.map(|(witness, _)| witness), count, note),
         }
@@ -224,7 +261,7 @@ impl Cluster {
         let result =
             check_result(WRITES_KEPT, self.state.find_loss(&self.catalog), exercised, note);
         if has_readings && acknowledged == 0 {
-            let reason = "no write of a client has succeeded, so the run proves nothing".to_owned();
+            let reason = NO_SUCCESSFUL_WRITE.to_owned();
             return CheckResult { verdict: Verdict::Unknown(reason), ..result };
         }
         result
@@ -255,13 +292,19 @@ impl Cluster {
     }
 
     fn results(&self) -> Vec<CheckResult> {
-        vec![
-            self.exit_result(),
-            self.recovery_result(),
-            self.kept_result(),
-            self.agreement_result(),
-            self.phantom_result(),
-        ]
+        let invariants = self.catalog.cluster_outline().map_or(&[][..], |it| &it.invariants);
+        let result = |info: &PropertyInfo| match info.name {
+            NO_EXITS => self.exit_result(),
+            RECOVERS => self.recovery_result(),
+            name if invariants.contains(&name) => {
+                self.own.invariant_result(name, self.has_no_successful_call)
+            }
+            WRITES_KEPT => self.kept_result(),
+            SERVERS_AGREE => self.agreement_result(),
+            NO_PHANTOMS => self.phantom_result(),
+            _ => self.own.assertion_result(),
+        };
+        properties(&self.catalog).iter().map(result).collect()
     }
 }
 
@@ -272,6 +315,7 @@ impl Checker for Cluster {
 
     fn on_signal(&mut self, signal: &Signal) {
         self.state.on_signal(signal);
+        self.own.on_signal(signal);
         match signal.what {
             SignalKind::Crashed(node) => _ = self.last_starts.insert(node, vec![*signal]),
             SignalKind::Booted(node) => {
@@ -287,6 +331,10 @@ impl Checker for Cluster {
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         self.results()
+    }
+
+    fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
+        Some(properties(&self.catalog))
     }
 
     /// The cited events alone, with the clients' history, must show the violation to a new checker.

@@ -16,7 +16,7 @@
 //! commit in opposite orders on two nodes, which leaves the total unchanged.
 //!
 //! If a protocol emits its transactions' reads (`Saw`), write skew is detected as well
-//! (`isolation/reads.rs`).
+//! (`isolation/reads.rs`). Real servers run transactions on lists (`isolation/lists.rs`).
 //!
 //! Limits: without `Saw`, only read-modify-write operations are visible. A write counts even if a
 //! crash later loses it.
@@ -39,11 +39,14 @@ use crate::{
     vocabulary::patterns::Saw,
 };
 
+mod lists;
 mod reads;
 
 mod recheck;
 
 const ISOLATION: &str = "isolation";
+/// Room for the whole note, which every run builds.
+const NOTE_BYTES: usize = 128;
 
 /// The check's registry entry.
 pub(crate) const ENTRY: CheckEntry = CheckEntry {
@@ -55,7 +58,10 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
                        reads of a key that another transaction changed",
         source: "Adya 1999, Weak Consistency: A Generalized Theory and Optimistic Implementations",
     }],
-    build: |text, named, _| {
+    build: |text, named, catalog| {
+        if catalog.cluster_outline().is_some() {
+            return Ok(Box::new(lists::ListIsolation::new(named.decode(text)?)));
+        }
         let settings = named.decode(text)?;
         Ok(Box::new(Isolation { settings, txn_log: TxnLog::default() }))
     },
@@ -65,7 +71,8 @@ crate::settings! {
     #[derive(Debug, Clone, Copy, serde::Deserialize)]
     #[serde(deny_unknown_fields, default)]
     pub(crate) struct Settings {
-        /// The isolation level that transactions must satisfy.
+        /// The isolation level that transactions must satisfy. With `Servers` it can also be
+        /// `ReadAtomic`, `Causal`, `StrongSessionSnapshotIsolation` or `StrongSessionSerializable`.
         level: Level,
     }
 }
@@ -189,8 +196,9 @@ impl Checker for Isolation {
                 String::new(),
             )];
         }
-        let mut note = pluralize(overwrites, "write", "writes")
-            + " that overwrote another transaction's write";
+        let mut note = String::with_capacity(NOTE_BYTES);
+        note += &pluralize(overwrites, "write", "writes");
+        note += " that overwrote another transaction's write";
         if reads > 0 {
             note = and_count(note, ", ", reads, ["read of a changed key", "reads of changed keys"]);
         }

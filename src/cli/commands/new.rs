@@ -103,6 +103,9 @@ enum Template {
         /// The folder to create.
         #[arg(value_name = "NAME")]
         path: PathBuf,
+        /// Write an order saga instead, with its own requests and invariants.
+        #[arg(long)]
+        calls: bool,
     },
     /// A crate with a small protocol, its invariants, a test and a planted bug to find.
     Protocol(protocol_crate::Arguments),
@@ -140,7 +143,7 @@ pub(crate) fn new(environment: &Environment<'_>, arguments: &Arguments) -> Code 
         Template::Exercise(arguments) => return exercise::write(environment, arguments),
         Template::Service { path } => return node::write_service(environment, path),
         Template::Engine { path } => return node::write_engine(environment, path),
-        Template::Servers { path } => return node::write_servers(environment, path),
+        Template::Servers { path, calls } => return node::write_servers(environment, path, *calls),
         Template::App { path } => return node::write_application(environment, path),
         Template::Protocol(arguments) => return protocol_crate::write(environment, arguments),
     };

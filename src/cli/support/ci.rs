@@ -327,7 +327,7 @@ pub(crate) fn validate_floors(
         })
     };
     for floor in floors {
-        let Some(name) = floor.of.as_deref() else { continue };
+        let Some(name) = floor.subject() else { continue };
         if !names().any(|known| known == name) {
             let near = crate::base::text::diagnostic::suggest(name, names());
             let near = near.map_or_else(String::new, |near| format!(", did you mean `{near}`?"));

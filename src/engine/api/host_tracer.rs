@@ -15,6 +15,10 @@ use std::{
     sync::Arc,
 };
 
+/// The file to which a host's Antithesis SDK writes, and its folder. The kernel serves both.
+pub(crate) const ASSERTIONS_FILE: &str = "/dev/antithesis/sdk.jsonl";
+pub(crate) const ASSERTIONS_FOLDER: &str = "/dev/antithesis";
+
 /// What stays the same for a host in all its boots.
 #[derive(Clone, Debug)]
 #[cfg_attr(
@@ -63,7 +67,13 @@ pub(crate) enum HostAction<'a> {
     Boot {
         files: &'a FileTree,
         draw: u64,
+        /// It changes only the random bytes.
+        salt: u64,
+        /// They replace those of its `HostSpec`.
+        variables: &'a [(String, String)],
     },
+    /// Sends SIGTERM to the first process.
+    Terminate,
     /// Runs threads until all wait, a line is printed, a file is changed, or a slice of time is used.
     Run {
         holds_file_calls: bool,
@@ -91,6 +101,8 @@ pub(crate) struct HostReport {
     pub(crate) segments: Vec<Segment>,
     pub(crate) lines: Vec<Line>,
     pub(crate) crashes: Vec<ChildCrash>,
+    /// Set if the first process has ended.
+    pub(crate) ending: Option<Ending>,
     /// The refusals of this boot that may explain a failure, the latest last, if those have changed.
     pub(crate) refusals: Option<Vec<Refusal>>,
     /// The existing files in its folder that it has opened for reading.
@@ -127,11 +139,40 @@ pub(crate) struct WaitingCall {
     pub(crate) bytes: Arc<[u8]>,
 }
 
+/// How a process has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    expect(dead_code, reason = "only Linux on x86-64 has a tracer")
+)]
+pub(crate) enum Ending {
+    /// With the code 0.
+    Success,
+    /// With another code, or by a signal that is no fault.
+    Failure,
+    /// By a fault signal or an abort.
+    Crash,
+}
+
+/// Where a program writes text for splitbrain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    not(any(test, all(target_os = "linux", target_arch = "x86_64"))),
+    expect(dead_code, reason = "only Linux on x86-64 has a tracer")
+)]
+pub(crate) enum Stream {
+    /// Its standard output.
+    Answers,
+    Errors,
+    /// [`ASSERTIONS_FILE`].
+    Assertions,
+}
+
 /// A line of a program's output, without its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Line {
     pub(crate) text: String,
-    pub(crate) is_error_output: bool,
+    pub(crate) stream: Stream,
     /// The virtual id of the process that has ended it.
     pub(crate) process: i32,
 }

@@ -139,12 +139,16 @@ impl Core {
     fn start_operation(&mut self, client: ClientId, nth: u64) {
         let workload = &self.setup.workload;
         let mut draw = OperationRng::new(self.random.draws(), client, nth);
+        draw.earlier_requests = self.clients.history().entries().len() as u64;
         let ClientRequest { operation, target, again: timing } = workload.next(&mut draw);
         self.clients.set_next_timing(client, timing);
         let op = workload.number(client, nth);
         let mut node = match target {
             RequestTarget::Node(node) => node,
             RequestTarget::Named(index) => self.setup.targets[index],
+            RequestTarget::Any if self.hosts.is_some() => {
+                self.choose_host(operation, draw.draw_u64("node"))
+            }
             RequestTarget::Any => {
                 let serving = &self.catalog.serving;
                 serving[below(draw.draw_u64("node"), serving.len() as u64) as usize]
@@ -249,7 +253,7 @@ impl Core {
 
     /// Completes an operation. `node` is the server that responded or timed out, by default the
     /// first one contacted. Checkers receive `custom` before the completion event.
-    pub(super) fn complete_operation(
+    pub(in crate::engine) fn complete_operation(
         &mut self,
         op: OpId,
         outcome: OpOutcome,

@@ -125,6 +125,12 @@ pub(crate) struct NamedEvent {
 }
 
 impl NamedEvent {
+    pub(crate) fn encode(&self) -> CustomValue {
+        let mut numbers = vec![self.name.bits() as i64, self.fields.len() as i64];
+        self.fields.iter().for_each(|(name, value)| put_value(*name, value, &mut numbers));
+        CustomValue { kind: EVENT.kind, numbers: numbers.into() }
+    }
+
     /// Decodes a custom value, if it is a named event.
     pub(crate) fn decode(custom: &CustomValue) -> Option<Self> {
         if custom.kind != EVENT.kind {

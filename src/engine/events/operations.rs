@@ -115,6 +115,16 @@ pub enum OpOutcome {
     Unknown,
 }
 
+impl Operation {
+    /// Returns the name of a call by name. Its key is the low half of that name's hash.
+    pub(crate) fn called_name(self) -> Option<&'static str> {
+        match self {
+            Self::Own { kind: custom::CALL_KIND, key, .. } => Symbol::text_with_low_bits(key),
+            _ => None,
+        }
+    }
+}
+
 /// Formats as, for example, `write 3 = 7`.
 impl fmt::Display for Operation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -130,14 +140,10 @@ impl fmt::Display for Operation {
             Self::Delete { key } => write!(f, "delete {key}"),
             Self::Rename { from, to } => write!(f, "rename {from} to {to}"),
             Self::Charge { key, amount } => write!(f, "charge {amount} under key {key}"),
-            Self::Own { kind, key, value } => {
-                // The key of a call by name is the low half of that name's hash.
-                let is_call = *kind == custom::CALL_KIND;
-                match is_call.then(|| Symbol::text_with_low_bits(*key)).flatten() {
-                    Some(operation) => f.write_str(operation),
-                    None => write!(f, "request {kind} of {key} with {value}"),
-                }
-            }
+            Self::Own { kind, key, value } => match self.called_name() {
+                Some(operation) => f.write_str(operation),
+                None => write!(f, "request {kind} of {key} with {value}"),
+            },
         }
     }
 }

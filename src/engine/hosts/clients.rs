@@ -8,9 +8,13 @@
 //! So an operation begins only when its driver gets it, and no workload starts before the first release.
 
 use super::{HostEvent, Hosts};
+use crate::base::draws::below;
 use crate::engine::{
     clients::retry_policy::ReplyHint,
-    events::operations::{HistoryEntry, OpOutcome},
+    events::{
+        custom::{CustomType, CustomValue},
+        operations::{HistoryEntry, OpOutcome, Operation},
+    },
     faults::{
         injection::{FaultTriggerPoint, TriggerPhase},
         script::operation_topic,
@@ -38,6 +42,18 @@ impl Core {
         is_free
     }
 
+    /// Chooses the server of a request: one of the role that a call names, or else a serving one. A retired
+    /// server is chosen only if there is no other.
+    pub(in crate::engine) fn choose_host(&self, operation: Operation, random: u64) -> NodeId {
+        let role = operation.called_name().and_then(|name| Some(name.split_once('.')?.0));
+        let of_role = role.and_then(|role| self.catalog.nodes_of(role));
+        let mut servers = of_role.unwrap_or_else(|| self.catalog.serving.clone());
+        if servers.iter().any(|server| !self.is_retired(*server)) {
+            servers.retain(|server| !self.is_retired(*server));
+        }
+        servers[below(random, servers.len() as u64) as usize]
+    }
+
     /// Runs the triggers of a request that a driver is about to send to a node.
     pub(super) fn announce_request(&mut self, op: OpId, node: NodeId) {
         let topic = operation_topic(op);
@@ -58,6 +74,20 @@ impl<P: Protocol> Hosts<'_, P> {
 
     pub(crate) fn history(&self) -> &[HistoryEntry] {
         self.core.clients.history().entries()
+    }
+
+    /// Returns the whole request of an operation, if it has this custom type.
+    pub(crate) fn custom_request<W: CustomType>(&self, op: OpId) -> Option<W> {
+        self.core.clients.custom_request(op)?.decode()
+    }
+
+    /// Ends an operation that has succeeded with a custom response.
+    pub(crate) fn complete_with(&mut self, op: OpId, response: CustomValue) {
+        let HistoryEntry { node, invoked, .. } = self.operation(op);
+        self.core.cause = invoked;
+        if self.core.clients.is_pending(op) {
+            self.core.complete_operation(op, OpOutcome::Ok(None), Some(node), Some(response));
+        }
     }
 
     /// Ends an operation with its driver's answer.

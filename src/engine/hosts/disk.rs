@@ -216,7 +216,7 @@ impl<P: Protocol> Hosts<'_, P> {
         self.restart(node, downtime, how);
     }
 
-    fn restart(&mut self, node: NodeId, downtime: Duration, how: &str) {
+    pub(crate) fn restart(&mut self, node: NodeId, downtime: Duration, how: &str) {
         self.core.exit_process(node, downtime, &format!("restarted, after it had {how}"));
         self.core.runtime(node).last_crash_mode = CrashMode::KeepCache;
     }

@@ -121,6 +121,8 @@ pub struct Counters {
     pub(crate) records: Vec<RecordCounts>,
     /// The number of times each step was reached.
     pub steps: Vec<u64>,
+    /// How often real programs have reached each `sometimes` or `reachable` assertion, by its message.
+    pub(crate) assertions: crate::base::table::Table<&'static str, u64>,
     /// Physical flushes. Several forced records may share one.
     pub flushes: u64,
     /// I/O statistics for raw files.
@@ -149,6 +151,7 @@ impl Counters {
         self.messages.fill(MessageCounts::default());
         self.records.fill(RecordCounts::default());
         self.steps.fill(0);
+        self.assertions.clear();
         self.flushes = 0;
         self.disk = DiskCounts::default();
         self.nodes = NodeCounts::default();

@@ -235,11 +235,13 @@ impl Catalog {
     }
 
     /// Lists the events of the hosts' logs, each with its count in a run. They are both steps and events.
+    /// The assertions that are to be reached follow them.
     pub(crate) fn log_event_counts(&self, counters: &Counters) -> Vec<(&'static str, u64)> {
         let is_logged =
             |step: &StepInfo| self.has_hosts() && self.events.iter().any(|it| it.name == step.name);
         let steps = self.steps.iter().zip(&counters.steps).filter(|(step, _)| is_logged(step));
-        steps.map(|(step, count)| (step.name, *count)).collect()
+        let assertions = counters.assertions.iter().map(|(message, count)| (*message, *count));
+        steps.map(|(step, count)| (step.name, *count)).chain(assertions).collect()
     }
 
     /// Decodes a custom value into named fields. Returns `None` if the protocol does not declare

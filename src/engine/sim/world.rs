@@ -206,10 +206,11 @@ impl<P: Protocol> World<P> {
         self.core.announce(Place::End, None);
         let mut waiting = Vec::new();
         for (node, (state, runtime)) in self.states.iter().zip(&self.core.runtimes).enumerate() {
+            let node = NodeId(node as u16);
             let description =
                 if runtime.is_down() { Some(DOWN_REASON.to_owned()) } else { state.waiting() };
-            if let Some(description) = description {
-                waiting.push((NodeId(node as u16), description));
+            if let Some(description) = description.filter(|_| !self.core.is_retired(node)) {
+                waiting.push((node, description));
             }
         }
         waiting
@@ -511,6 +512,9 @@ impl<P: Protocol> World<P> {
     /// Boots a node: creates an empty state, replays the log and runs the boot handler.
     #[inline(never)]
     pub(crate) fn boot(&mut self, node: NodeId) {
+        if self.core.is_retired(node) {
+            return;
+        }
         self.core.power_on(node);
         self.recover(node);
         self.core.notify_hosts(HostEvent::Changed(node));

@@ -172,7 +172,11 @@ impl Host {
         let now = from_simulated(clocks.elapsed);
         self.sockets().tcp.set_time(now);
         match action {
-            HostAction::Boot { files, draw } => self.boot(files, draw, now)?,
+            HostAction::Boot { files, draw, salt, variables } => {
+                self.invocation.set_variables(variables);
+                self.boot(files, (draw, salt), now)?;
+            }
+            HostAction::Terminate => self.tracer.machine().terminate()?,
             HostAction::Run { holds_file_calls } => {
                 self.tracer.machine().set_clock_offset(clocks.offset);
                 self.run(now.saturating_sub(self.booted_at), holds_file_calls, limit, disk)?;
@@ -194,13 +198,18 @@ impl Host {
         Ok(())
     }
 
-    fn boot(&mut self, files: &FileTree, draw: u64, now: Duration) -> Result<(), Halt> {
+    fn boot(
+        &mut self,
+        files: &FileTree,
+        (draw, salt): (u64, u64),
+        now: Duration,
+    ) -> Result<(), Halt> {
         let draw = if self.is_driver { without_stalls(draw) } else { draw };
         self.booted_at = now;
         let powered_on_at = *self.powered_on_at.get_or_insert(now);
         let clock = Clock::starting_at(START + now, START + powered_on_at);
         let sockets = std::mem::take(&mut self.idle_sockets);
-        let kernel = |boot, _| Kernel::of_host(draw, boot, clock, sockets);
+        let kernel = |boot, _| Kernel::of_host((draw, salt), boot, clock, sockets);
         self.tracer.start_with(&self.invocation, files, KernelModel::Seeded(draw), kernel)?;
 
         self.tracer.files().outside.trusts_memory = true;
@@ -298,6 +307,7 @@ impl Host {
                 .as_mut()
                 .map(|it| std::mem::take(&mut it.crashes))
                 .unwrap_or_default();
+            report.ending = machine.slices.as_mut().and_then(|it| it.ending.take());
             report.has_held_call = machine.kernel.scheduler.has_thread_in(Wait::Disk);
             let uptime = machine.next_turn_at().filter(|_| !has_failed);
             report.runs_at = uptime.map(|it| to_simulated(self.booted_at.saturating_add(it)));

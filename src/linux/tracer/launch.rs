@@ -86,6 +86,13 @@ impl Invocation {
         let environment = Some(path.into_iter().collect());
         Self { environment, variables: variables.to_vec(), ..Self::of(words) }
     }
+
+    pub(super) fn set_variables(&mut self, variables: &[(String, String)]) {
+        for (name, value) in variables {
+            self.variables.retain(|(other, _)| other != name);
+            self.variables.push((name.clone(), value.clone()));
+        }
+    }
 }
 
 pub(super) struct Launched {

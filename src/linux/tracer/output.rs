@@ -1,8 +1,10 @@
-//! A program's standard output and error.
+//! A program's standard output and error, and its file of assertions.
 //!
 //! ```text
-//!   a write to one of two pipes ──▶ taken from the call, which Linux never runs ──▶ an answer, a message or a log
+//!   a write to one of three pipes ──▶ taken from the call, which Linux never runs ──▶ an answer, a message or a log
 //! ```
+
+pub(super) use crate::engine::api::host_tracer::Stream;
 
 use super::Halt;
 use crate::{engine::api::host_tracer::Line, linux::kernel::Id};
@@ -20,17 +22,13 @@ const ERROR_BYTES_MAX: usize = 2048;
 /// The limit on the memory of the lines that a host logs in one boot.
 const LOG_BYTES_MAX: usize = 64 << 20;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stream {
-    Answers,
-    Errors,
-}
-
 pub(super) struct Output {
     /// Each pipe with its name in `/proc`.
-    pipes: [(OwnedFd, PathBuf); 2],
+    pipes: [(OwnedFd, PathBuf); 3],
     printed: Vec<u8>,
     errors: Vec<u8>,
+    /// The start of an unfinished line.
+    assertions: Vec<u8>,
     /// The number of bytes that were added to `errors` since they were last taken.
     new_error_bytes: usize,
     /// The whole lines of both streams, if the program is a host of a cluster.
@@ -44,7 +42,7 @@ pub(super) struct Output {
 
 fn line_of(stream: Stream, bytes: &[u8], writer: Id) -> Line {
     let text = String::from_utf8_lossy(bytes).trim_end_matches(['\r', '\n']).to_owned();
-    Line { text, is_error_output: stream == Stream::Errors, process: writer.0 }
+    Line { text, stream, process: writer.0 }
 }
 
 impl Output {
@@ -52,11 +50,13 @@ impl Output {
         let named = |pipe: OwnedFd| {
             fs::read_link(format!("/proc/self/fd/{}", pipe.as_raw_fd())).map(|name| (pipe, name))
         };
-        let pipes = [named(output.into())?, named(errors.into())?];
+        let (assertions, _) = io::pipe()?;
+        let pipes = [named(output.into())?, named(errors.into())?, named(assertions.into())?];
         Ok(Self {
             pipes,
             printed: Vec::new(),
             errors: Vec::new(),
+            assertions: Vec::new(),
             new_error_bytes: 0,
             log: None,
             has_answers: false,
@@ -68,12 +68,22 @@ impl Output {
     /// Returns the stream that a descriptor with this name in `/proc` leads to.
     pub(super) fn stream_of(&self, name: &Path) -> Option<Stream> {
         let index = self.pipes.iter().position(|(_, pipe)| pipe == name)?;
-        Some([Stream::Answers, Stream::Errors][index])
+        Some([Stream::Answers, Stream::Errors, Stream::Assertions][index])
+    }
+
+    /// Returns the real path at which a host's program can open the pipe of its assertions.
+    pub(super) fn path_of_assertions(&self) -> Option<PathBuf> {
+        let descriptor = self.pipes[2].0.as_raw_fd();
+        self.log.as_ref().map(|_| format!("/proc/{}/fd/{descriptor}", std::process::id()).into())
     }
 
     pub(super) fn add(&mut self, stream: Stream, bytes: &[u8], writer: Id) -> Result<(), Halt> {
         self.writer = writer;
-        let text = if stream == Stream::Answers { &mut self.printed } else { &mut self.errors };
+        let text = match stream {
+            Stream::Answers => &mut self.printed,
+            Stream::Errors => &mut self.errors,
+            Stream::Assertions => &mut self.assertions,
+        };
         if let Some(log) = &mut self.log {
             for part in bytes.split_inclusive(|byte| *byte == b'\n') {
                 text.extend(part);
@@ -96,7 +106,7 @@ impl Output {
             self.new_error_bytes += if stream == Stream::Errors { bytes.len() } else { 0 };
             self.errors.drain(..self.errors.len().saturating_sub(ERROR_BYTES_MAX));
         }
-        if OUTPUT_BYTES_MAX < self.printed.len().max(self.errors.len()) {
+        if OUTPUT_BYTES_MAX < self.printed.len().max(self.errors.len()).max(self.assertions.len()) {
             let limit = OUTPUT_BYTES_MAX >> 20;
             return Err(Halt::Misbehaved(format!(
                 "printed more than {limit} MiB without ending its line"

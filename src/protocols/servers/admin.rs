@@ -54,7 +54,7 @@ impl Cluster {
         for server in (0..self.server_count() as u16).map(NodeId) {
             let is_addressed = match &request.to {
                 Some(name) => catalog.node(server) == name,
-                None => catalog.serving.contains(&server),
+                None => catalog.serving.contains(&server) && !hosts.is_retired(server),
             };
             if is_addressed {
                 self.admin_queue.push_back((server, intern(&request.name)));
@@ -80,6 +80,9 @@ impl Cluster {
     /// Gives a driver that has no task the next request of the queue, or else returns it to its client.
     pub(super) fn continue_client(&mut self, client: ClientId, hosts: &mut Hosts<'_>) {
         assert!(matches!(self.phase, Phase::Workload | Phase::Over), "clients have their drivers");
+        if self.send_operator_request(client, hosts) {
+            return;
+        }
         let Some((server, name)) = self.admin_queue.pop_front() else {
             return hosts.release_client(client);
         };

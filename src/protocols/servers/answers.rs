@@ -14,7 +14,7 @@ use super::{
 use crate::{
     engine::events::operations::{HistoryEntry, OpOutcome},
     protocols::prelude::*,
-    vocabulary::servers::is_answered,
+    vocabulary::servers::{Traffic, is_answered, kind_name},
 };
 
 fn has_succeeded(entry: &HistoryEntry) -> bool {
@@ -41,10 +41,12 @@ impl Cluster {
     pub(super) fn note_reply(&mut self, op: OpId, reply: &Reply, hosts: &Hosts<'_>) {
         let entry = hosts.operation(op);
         let error = (!is_answered(&entry)).then(|| reply.describe());
-        if error.is_some() && !matches!(entry.operation, Operation::Read { .. }) {
+        // An `ok` with a foreign item is a violation, which must not be left undecided.
+        let is_read = matches!(entry.operation, Operation::Read { .. });
+        if error.is_some() && !is_read && !matches!(reply, Reply::Ok(_)) {
             self.last_write_error.clone_from(&error);
         }
-        self.run.note_reply(RequestKind::of(entry.operation).name(), error);
+        self.run.note_reply(kind_name(entry.operation), error);
     }
 
     /// Returns why a run without faults proves nothing, if its writes have stopped succeeding.
@@ -53,8 +55,9 @@ impl Cluster {
             return None;
         }
         let count = count_late_failures(hosts.history())?;
+        let noun = if hosts.config.traffic == Some(Traffic::Values) { "write" } else { "request" };
         Some(format!(
-            "there was no fault, but no write has succeeded in the second half of the workload, of {count}: \
+            "there was no fault, but no {noun} has succeeded in the second half of the workload, of {count}: \
              the driver last {}",
             self.last_write_error.as_ref()?
         ))

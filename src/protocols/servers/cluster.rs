@@ -7,10 +7,14 @@
 
 use super::{
     Servers,
-    drivers::{Driver, FIRST_CLIENT, Phase},
+    calls::CallRecord,
+    drivers::{Driver, FIRST_CLIENT, Phase, Task},
     environment,
+    evidence::ValueFinder,
     log_events::Pattern,
+    operator::Operator,
     processes::Host,
+    transactions::pause_of_driver,
 };
 use crate::{
     base::ids::ClientId,
@@ -20,8 +24,11 @@ use crate::{
         network::Endpoint,
     },
     protocols::{blocks::traced::TracedRun, prelude::*},
+    vocabulary::servers::Traffic,
 };
 use std::collections::{BTreeMap, VecDeque};
+
+const DRIVERS_CHOICE: &str = "random bytes of drivers";
 
 pub(super) type Hosts<'a> = hosts::Hosts<'a, Servers>;
 
@@ -39,6 +46,13 @@ pub(super) struct Cluster {
     pub(super) segments_sent: u32,
     /// It completes "the driver …".
     pub(super) last_write_error: Option<String>,
+    /// The latest exit of a supervised server that a refused call may explain, in words.
+    pub(super) exit_after_refusal: Option<String>,
+    pub(super) calls: Table<OpId, CallRecord>,
+    pub(super) finder: ValueFinder,
+    pub(super) operator: Operator,
+    /// It decides the drivers' random bytes, and their pauses within transactions.
+    pub(super) draw_of_drivers: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +66,7 @@ pub(super) enum Alarm {
     FinalCheck,
     /// With its index in `admin_at`.
     Admin(u16),
+    Operator,
 }
 
 impl Alarm {
@@ -63,6 +78,7 @@ impl Alarm {
             Self::NextRequest => (3, 0),
             Self::FinalCheck => (4, 0),
             Self::Admin(index) => (5, index),
+            Self::Operator => (6, 0),
         };
         hosts.set_alarm(kind << 16 | u32::from(index), at);
     }
@@ -75,7 +91,8 @@ impl Alarm {
             2 => Self::Patience(ClientId(index)),
             3 => Self::NextRequest,
             4 => Self::FinalCheck,
-            _ => Self::Admin(index),
+            5 => Self::Admin(index),
+            _ => Self::Operator,
         }
     }
 }
@@ -85,16 +102,27 @@ impl Cluster {
         let config = hosts.config;
         let clients = hosts.setup().workload.clients();
         let specs = environment::hosts(config, clients, hosts.setup().patience);
+        for spare in config.settings.spare_indexes().into_iter().map(|it| NodeId(it as u16)) {
+            hosts.retire(spare);
+            hosts.halt(spare);
+        }
+        let serving = hosts.catalog().serving.iter().filter(|server| !hosts.is_retired(**server));
+        let phase = Phase::Setup(serving.map(|server| (*server, None)).collect());
         Self {
             run: config.program().begin_cluster_run(&mut hosts.node(NodeId(0)), &specs),
             hosts: specs.into_iter().map(Host::new).collect(),
             drivers: vec![Driver::default(); clients.into()],
             patterns: config.settings.patterns(),
-            phase: Phase::Setup(hosts.catalog().serving.iter().map(|it| (*it, None)).collect()),
+            phase,
             admin_queue: VecDeque::new(),
             in_flight: BTreeMap::new(),
             segments_sent: 0,
             last_write_error: None,
+            exit_after_refusal: None,
+            calls: Table::new(),
+            finder: ValueFinder::default(),
+            operator: Operator::default(),
+            draw_of_drivers: hosts.draw(DRIVERS_CHOICE, Topic::NONE, u32::MAX.into()),
         }
     }
 
@@ -124,6 +152,7 @@ impl Cluster {
             HostEvent::Arrived(parcel) => {
                 let segment = self.take_segment(parcel);
                 self.follow_engine(parcel.to, hosts);
+                self.slow_down_driver(parcel, hosts);
                 let sent_before = self.segments_sent;
                 self.step(parcel.to, HostAction::Receive(&segment), hosts);
                 // A host that has forgotten the connection passes nothing to its program.
@@ -152,6 +181,19 @@ impl Cluster {
         }
     }
 
+    /// Lets a driver that runs a transaction pause before it handles a segment.
+    fn slow_down_driver(&mut self, parcel: Parcel, hosts: &Hosts<'_>) {
+        let Err(client) = self.owner(parcel.to) else { return };
+        let task = &self.drivers[usize::from(client.0)].task;
+        if hosts.config.traffic == Some(Traffic::Transactions)
+            && matches!(task, Some((Task::Operation(_), _)))
+            && self.host(parcel.to).ready_at <= hosts.now()
+        {
+            let pause = pause_of_driver(self.draw_of_drivers, parcel.number);
+            self.host(parcel.to).ready_at = hosts.now() + pause;
+        }
+    }
+
     fn take_segment(&mut self, parcel: Parcel) -> Segment {
         self.in_flight.remove(&parcel.number).expect("a parcel ends its way once")
     }
@@ -170,7 +212,8 @@ impl Cluster {
     ) {
         if let Ok(to) = self.owner(parcel.to) {
             let from = parcel.from;
-            self.host(from).evidence.note_segment((from, to), segment, is_lost, hosts);
+            let evidence = &mut self.hosts[usize::from(from.0)].evidence;
+            evidence.note_segment((from, to), segment, is_lost, &self.finder, hosts);
         }
     }
 
@@ -195,6 +238,7 @@ impl Cluster {
             Alarm::NextRequest => self.send_next_request(hosts),
             Alarm::FinalCheck => self.begin_final_check(hosts),
             Alarm::Admin(index) => self.begin_timed_admin(index, hosts),
+            Alarm::Operator => self.continue_operator(hosts),
         }
     }
 

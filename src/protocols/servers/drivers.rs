@@ -10,20 +10,34 @@
 use super::{
     ANSWER_STEP,
     admin::end_admin,
+    calls,
     cluster::{Alarm, Cluster, Hosts},
     final_check::FinalCheck,
+    invariants::{self, InvariantCheck},
     lines::{self, Reply},
     processes::{Host, quoted},
+    settings::Settings,
+    transactions,
 };
 use crate::{
-    base::ids::ClientId,
+    base::{ids::ClientId, text::sanitize::sanitize},
     engine::{
-        api::host_tracer::HostAction, events::operations::OpOutcome,
-        faults::script::operation_topic, network::Endpoint,
-        observe::trace::host_notes::HostActivity, storage::disk::FileTree,
+        api::host_tracer::HostAction,
+        events::{
+            custom::{CustomType as _, CustomValue},
+            operations::OpOutcome,
+        },
+        faults::script::operation_topic,
+        network::Endpoint,
+        observe::trace::host_notes::HostActivity,
+        storage::disk::FileTree,
     },
     protocols::prelude::*,
-    vocabulary::servers::FOREIGN_VALUE,
+    vocabulary::{
+        calls::Call,
+        list_transactions::{ListsRead, Transaction},
+        servers::FOREIGN_VALUE,
+    },
 };
 use std::collections::VecDeque;
 
@@ -31,11 +45,16 @@ pub(super) const FIRST_CLIENT: ClientId = ClientId(0);
 /// The pause before a request outside the history is repeated.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// The limit on an answer with JSON.
+const JSON_BYTES_MAX: usize = 1 << 20;
+
 pub(super) enum Phase {
     /// With the serving servers that have not answered `ok`, the next one first, and their last replies.
     Setup(VecDeque<(NodeId, Option<Reply>)>),
     Workload,
     FinalCheck(Box<FinalCheck>),
+    /// The final check of a run with calls.
+    Invariants(Box<InvariantCheck>),
     Over,
 }
 
@@ -44,7 +63,9 @@ pub(super) enum Task {
     Setup,
     Operation(OpId),
     Admin(NodeId, &'static str),
+    Operator(NodeId),
     FinalCheck,
+    Invariants,
 }
 
 #[derive(Clone, Default)]
@@ -84,7 +105,7 @@ impl Cluster {
     ) {
         let line = format!("{} {request}", hosts.catalog().node(server));
         Alarm::Patience(client).set(Some(hosts.now() + hosts.setup().patience), hosts);
-        hosts.record(self.host_of(client), || HostActivity::Asked(line.clone()));
+        hosts.record(self.host_of(client), || HostActivity::Asked(quoted(&line)));
         self.step(self.host_of(client), HostAction::Input(&line), hosts);
         let previous = self.drivers[usize::from(client.0)].task.replace((task, line));
         assert!(previous.is_none(), "a driver serves one request at a time");
@@ -92,7 +113,14 @@ impl Cluster {
 
     pub(super) fn begin_operation(&mut self, op: OpId, server: NodeId, hosts: &mut Hosts<'_>) {
         let entry = hosts.operation(op);
-        let request = lines::request(entry.operation);
+        let request = if let Some(call) = hosts.custom_request::<Call>(op) {
+            self.finder.note_call(op, &call);
+            calls::request(&call)
+        } else if let Some(transaction) = hosts.custom_request::<Transaction>(op) {
+            transactions::request(&transaction)
+        } else {
+            lines::request(entry.operation)
+        };
         self.send_request(entry.client, Task::Operation(op), (server, &request), hosts);
     }
 
@@ -103,6 +131,7 @@ impl Cluster {
                 self.send_request(FIRST_CLIENT, Task::Setup, (server, "setup"), hosts);
             }
             Phase::FinalCheck(_) => self.continue_final_check(hosts),
+            Phase::Invariants(_) => self.request_invariants(hosts),
             Phase::Workload | Phase::Over => {}
         }
     }
@@ -113,15 +142,24 @@ impl Cluster {
         let Some((task, request)) = task else {
             self.reject(client, &format!("printed `{}` without a request", quoted(line)));
         };
-        let is_read = request.split(' ').nth(1) == Some("get");
-        match Reply::parse(line) {
-            Some(Reply::Ok(value)) if is_read && value.is_empty() => self.reject(
-                client,
-                &format!("answered `{request}` without a value; `ok -` stands for none"),
-            ),
-            Some(reply) => self.end_task(client, (task, &request), reply, hosts),
-            None => self.reject(client, &format!("answered `{request}` with `{}`", quoted(line))),
+        let mistake = format!("answered `{}` with `{}`", quoted(&request), quoted(line));
+        let Some(reply) = Reply::parse(line) else { self.reject(client, &mistake) };
+        if let Reply::Ok(text) = &reply {
+            let (_server, rest) = request.split_once(' ').expect("a line starts with its server");
+            if rest.starts_with("get ") && text.is_empty() {
+                let mistake =
+                    format!("answered `{request}` without a value; `ok -` stands for none");
+                self.reject(client, &mistake);
+            }
+            if let Err(rule) = validate_json(rest, text, &hosts.config.settings) {
+                let host = self.host(self.host_of(client));
+                let rule = sanitize(&rule);
+                let message =
+                    format!("{} {mistake}\n{rule}{}", host.describe(), host.last_output());
+                self.abort(&message);
+            }
         }
+        self.end_task(client, (task, &request), reply, hosts);
     }
 
     fn reject(&mut self, client: ClientId, mistake: &str) -> ! {
@@ -155,7 +193,8 @@ impl Cluster {
         hosts.record(self.host_of(client), || HostActivity::Answered(reply.describe()));
         // The history has the operations that succeed.
         if !matches!((task, &reply), (Task::Operation(_), Reply::Ok(_))) {
-            let text = || format!("sent `{request}`, and its driver {}", reply.describe());
+            let text =
+                || format!("sent `{}`, and its driver {}", quoted(request), reply.describe());
             hosts.trace_note(self.host_of(client), text);
         }
         if matches!(reply, Reply::Ok(_)) {
@@ -168,7 +207,7 @@ impl Cluster {
                     self.note_unfinished_calls(op, hosts);
                     self.note_service(op, hosts);
                 }
-                end_operation(op, &reply, hosts);
+                self.end_operation(op, request, &reply, hosts);
                 self.note_reply(op, &reply, hosts);
                 self.draw_admin(op, hosts);
                 self.continue_client(client, hosts);
@@ -177,14 +216,49 @@ impl Cluster {
                 end_admin(server, name, &reply, hosts);
                 self.continue_client(client, hosts);
             }
-            Task::FinalCheck => self.read_final_answer(&reply, hosts),
+            Task::Operator(server) => {
+                self.read_operator_answer((server, request), &reply, hosts);
+                self.continue_client(client, hosts);
+            }
+            Task::FinalCheck => self.read_final_answer((request, &reply), hosts),
+            Task::Invariants => self.read_invariants(&reply, hosts),
+        }
+    }
+
+    fn end_operation(&mut self, op: OpId, request: &str, reply: &Reply, hosts: &mut Hosts<'_>) {
+        let server = hosts.operation(op).node;
+        let call = hosts.custom_request::<Call>(op);
+        let result = call.and_then(|call| self.end_call(op, &call, reply));
+        let text = match reply {
+            Reply::Ok(text) => text,
+            Reply::Failed(_) => return hosts.complete(op, OpOutcome::NotDone),
+            Reply::Unknown(_) => return hosts.complete(op, OpOutcome::Unknown),
+            // The engine's timeout ends the operation at this instant.
+            Reply::Silence => return,
+        };
+        let foreign = if hosts.custom_request::<Transaction>(op).is_some() {
+            complete_transaction(op, transactions::lists_of(request, text), hosts).err()
+        } else if matches!(hosts.operation(op).operation, Operation::Read { .. }) {
+            let value = lines::parse_value(text);
+            hosts.complete(op, value.map_or(OpOutcome::Unknown, |it| OpOutcome::Ok(Some(it))));
+            value.is_none().then(|| text.clone())
+        } else {
+            complete_with(op, result, hosts);
+            None
+        };
+        if let Some(text) = foreign {
+            report_foreign_value(server, &text, hosts);
+        }
+        if !hosts.node_state(server).is_down {
+            hosts.reach_step(server, ANSWER_STEP, operation_topic(op));
         }
     }
 
     /// Notes those of each server, since the driver may have asked another than the named one.
     fn note_unfinished_calls(&mut self, op: OpId, hosts: &mut Hosts<'_>) {
         for server in (0..self.server_count() as u16).map(Endpoint) {
-            let unfinished = self.host(server).evidence.unfinished_calls();
+            let unfinished =
+                self.hosts[usize::from(server.0)].evidence.unfinished_calls(&self.finder);
             if !unfinished.is_empty() {
                 hosts.record(server, || HostActivity::Acknowledged { op, unfinished });
             }
@@ -216,6 +290,7 @@ impl Cluster {
         for client in self.clients() {
             self.continue_client(client, hosts);
         }
+        self.begin_operator(hosts);
         if let Err(until) = hosts.begin_chaos() {
             let reason = format!(
                 "`setup` has succeeded at {}, but the faults of chaos end at {until}: raise `for` in `run`",
@@ -258,27 +333,46 @@ impl Cluster {
     }
 }
 
-fn end_operation(op: OpId, reply: &Reply, hosts: &mut Hosts<'_>) {
-    let entry = hosts.operation(op);
-    let outcome = match (reply, entry.operation) {
-        (Reply::Ok(text), Operation::Read { .. }) => match lines::parse_value(text) {
-            Some(value) => OpOutcome::Ok(Some(value)),
-            None => OpOutcome::Unknown,
-        },
-        (Reply::Ok(_), _) => OpOutcome::Ok(None),
-        (Reply::Failed(_), _) => OpOutcome::NotDone,
-        (Reply::Unknown(_), _) => OpOutcome::Unknown,
-        // The engine's timeout ends the operation at this instant.
-        (Reply::Silence, _) => return,
+/// Checks what follows `ok`, if the request is one with JSON. The error is the rule that it breaks.
+fn validate_json(request: &str, answer: &str, settings: &Settings) -> Result<(), String> {
+    let (verb, arguments) = request.split_once(' ').unwrap_or((request, ""));
+    if ![calls::VERB, invariants::VERB, transactions::VERB].contains(&verb) {
+        return Ok(());
+    }
+    if JSON_BYTES_MAX < answer.len() {
+        return Err(format!(
+            "an answer can have {} MiB, and this has {} bytes: return fewer rows or fields",
+            JSON_BYTES_MAX >> 20,
+            answer.len()
+        ));
+    }
+    match verb {
+        calls::VERB => calls::parse_result(answer).map(drop),
+        invariants::VERB => invariants::parse_answer(answer, settings).map(drop),
+        _ => transactions::parse_answer(arguments, answer).map(drop),
+    }
+}
+
+fn complete_with(op: OpId, response: Option<CustomValue>, hosts: &mut Hosts<'_>) {
+    match response {
+        Some(response) => hosts.complete_with(op, response),
+        None => hosts.complete(op, OpOutcome::Ok(None)),
+    }
+}
+
+/// Fails with the first item that no client sends. The outcome is then unknown.
+fn complete_transaction(
+    op: OpId,
+    lists: Vec<Vec<String>>,
+    hosts: &mut Hosts<'_>,
+) -> Result<(), String> {
+    let parse = |list: Vec<String>| -> Result<List<i64>, String> {
+        list.into_iter().map(|item| lines::parse_item(&item).ok_or(item)).collect()
     };
-    hosts.complete(op, outcome);
-    let Reply::Ok(text) = reply else { return };
-    if outcome == OpOutcome::Unknown {
-        report_foreign_value(entry.node, text, hosts);
-    }
-    if !hosts.node_state(entry.node).is_down {
-        hosts.reach_step(entry.node, ANSWER_STEP, operation_topic(op));
-    }
+    let lists: Result<List<_>, String> = lists.into_iter().map(parse).collect();
+    let lists = lists.inspect_err(|_| hosts.complete(op, OpOutcome::Unknown))?;
+    complete_with(op, (!lists.is_empty()).then(|| ListsRead { lists }.say()), hosts);
+    Ok(())
 }
 
 pub(super) fn report_foreign_value(server: NodeId, text: &str, hosts: &mut Hosts<'_>) {

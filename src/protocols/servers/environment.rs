@@ -6,8 +6,11 @@
 //!
 //! Each of the scenario's settings gets a prefix, so that no file can set `LD_PRELOAD`.
 
-use super::settings::{Config, DRIVER_ROLE, Settings};
-use crate::{engine::api::host_tracer::HostSpec, protocols::prelude::*};
+use super::{
+    assertions,
+    settings::{Config, DRIVER_ROLE, Settings},
+};
+use crate::{base::fields::NameMap, engine::api::host_tracer::HostSpec, protocols::prelude::*};
 use std::net::Ipv4Addr;
 
 const FIRST_SERVER: u8 = 1;
@@ -30,25 +33,31 @@ fn seconds(duration: Duration) -> String {
 
 /// Returns the variables that all hosts have in common.
 fn shared_variables(settings: &Settings, nodes: &[NodeSpec]) -> Vec<(String, String)> {
-    let names_of = |role: Option<&str>| {
-        let nodes = nodes.iter().filter(|node| role.is_none_or(|role| node.role == role));
-        nodes.map(|node| node.name.as_str()).collect::<Vec<_>>().join(" ")
+    let spares = settings.spare_indexes();
+    let members = || (0..nodes.len()).filter(|index| !spares.contains(index));
+    let names = |indexes: &mut dyn Iterator<Item = usize>| {
+        indexes.map(|index| nodes[index].name.as_str()).collect::<Vec<_>>().join(" ")
     };
     let addresses: Vec<String> =
-        (0..nodes.len()).map(|it| address(FIRST_SERVER, it).to_string()).collect();
+        members().map(|it| address(FIRST_SERVER, it).to_string()).collect();
     let mut variables =
-        vec![variable("nodes", names_of(None)), variable("addresses", addresses.join(" "))];
+        vec![variable("nodes", names(&mut members())), variable("addresses", addresses.join(" "))];
     for (role, _) in settings.roles.iter() {
-        variables.push(variable(&format!("nodes_{role}"), names_of(Some(role.as_str()))));
+        let mut of_role = members().filter(|index| nodes[*index].role == role.as_str());
+        variables.push(variable(&format!("nodes_{role}"), names(&mut of_role)));
     }
-    for (name, value) in settings.settings.iter() {
-        let text = match value {
-            Scalar::Text(text) => text.as_str().to_owned(),
-            other => other.to_string(),
-        };
-        variables.push(variable(&format!("setting_{name}"), text));
+    if !spares.is_empty() {
+        variables.push(variable("spares", names(&mut spares.iter().copied())));
+    }
+    variables.extend(of_settings(&settings.settings));
+    if settings.assertions {
+        variables.extend(assertions::VARIABLES.map(|(name, path)| (name.into(), path.into())));
     }
     variables
+}
+
+pub(super) fn of_settings(values: &NameMap<Scalar>) -> impl Iterator<Item = (String, String)> {
+    values.iter().map(|(name, value)| variable(&format!("setting_{name}"), value))
 }
 
 /// Lists the servers, and then the driver of each client.

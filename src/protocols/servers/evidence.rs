@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   `v0000007` in a write ──▶ Wrote          in a segment to a server ──▶ Sent
+//!   the uuid in a field of a call stands for that call, and its value is the number of its operation
 //!   an answer or a crash ──▶ the calls that are stalled, and the syncs in progress
 //! ```
 //!
@@ -10,6 +11,7 @@
 
 use super::{cluster::Hosts, lines::items_in};
 use crate::{
+    base::fields::spelling::parse_uuid,
     engine::{
         api::{
             host_tracer::{Body, Segment, WaitingCall},
@@ -19,8 +21,38 @@ use crate::{
         observe::trace::host_notes::{HostActivity, UnfinishedCall, short_path},
     },
     protocols::prelude::*,
+    vocabulary::calls::Call,
 };
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+const UUID_BYTES: usize = 36;
+
+/// Finds the clients' values in bytes.
+#[derive(Default)]
+pub(super) struct ValueFinder {
+    /// Each with the first call that has had it.
+    uuids: BTreeMap<&'static [u8], OpId>,
+    has_calls: bool,
+}
+
+impl ValueFinder {
+    pub(super) fn note_call(&mut self, op: OpId, call: &Call) {
+        self.has_calls = true;
+        for text in call.fields.iter().filter_map(|(_, value)| value.as_text()) {
+            if parse_uuid(text.as_str()).is_some() {
+                self.uuids.entry(text.as_str().as_bytes()).or_insert(op);
+            }
+        }
+    }
+
+    pub(super) fn values_in(&self, bytes: &[u8]) -> Vec<i64> {
+        if !self.has_calls {
+            return items_in(bytes).collect();
+        }
+        let words = bytes.windows(UUID_BYTES).filter(|word| word[8] == b'-');
+        words.filter_map(|word| Some(self.uuids.get(word)?.0.into())).collect()
+    }
+}
 
 /// What is known about one host. Unless the run is recorded, it has only the waiting calls.
 #[derive(Default)]
@@ -36,13 +68,19 @@ pub(super) struct Evidence {
 
 impl Evidence {
     /// Notes a file call that has just reached the disk.
-    pub(super) fn note_call(&mut self, node: NodeId, call: &FileCall, hosts: &mut Hosts<'_>) {
+    pub(super) fn note_call(
+        &mut self,
+        node: NodeId,
+        call: &FileCall,
+        finder: &ValueFinder,
+        hosts: &mut Hosts<'_>,
+    ) {
         if !hosts.is_recording() {
             return;
         }
         match call {
             FileCall::Write { path, bytes, .. } | FileCall::Store { path, bytes, .. } => {
-                for value in items_in(bytes) {
+                for value in finder.values_in(bytes) {
                     if self.written.insert((value, path.clone())) {
                         let file = short_path(path).to_owned();
                         hosts.record(node.into(), || HostActivity::Wrote { value, file });
@@ -72,21 +110,22 @@ impl Evidence {
         (from, to): (Endpoint, NodeId),
         segment: &Segment,
         is_lost: bool,
+        finder: &ValueFinder,
         hosts: &mut Hosts<'_>,
     ) {
         let (Body::Data(_, bytes), true) = (&segment.body, hosts.is_recording()) else { return };
-        for value in items_in(bytes) {
+        for value in finder.values_in(bytes) {
             if self.sent.insert((value, to, is_lost)) {
                 hosts.record(from, || HostActivity::Sent { value, to, is_lost });
             }
         }
     }
 
-    pub(super) fn unfinished_calls(&self) -> Vec<UnfinishedCall> {
+    pub(super) fn unfinished_calls(&self, finder: &ValueFinder) -> Vec<UnfinishedCall> {
         let stalled = self.waiting.iter().map(|call| UnfinishedCall {
             description: call.description.clone(),
             has_begun: false,
-            values: items_in(&call.bytes).collect(),
+            values: finder.values_in(&call.bytes),
         });
         let syncs = self.syncing.iter().map(|description| UnfinishedCall {
             description: description.clone(),

@@ -1,4 +1,4 @@
-//! The end of every run: the servers must accept a new write, and are then read.
+//! The end of a run without calls: the servers must accept a new write, and are then read.
 //!
 //! ```text
 //!   a round:  write a marker, if one is due ──▶ find one that every server has ──▶ read all keys
@@ -15,18 +15,25 @@
 use super::{
     cluster::{Alarm, Cluster, Hosts},
     drivers::{FIRST_CLIENT, Phase, RETRY_PAUSE, Task, report_foreign_value},
+    invariants::InvariantCheck,
     lines::{self, Reply},
+    transactions,
 };
 use crate::{
     base::{order::Order as _, table::Set},
     engine::{events::operations::OpOutcome, observe::trace::host_notes::HostActivity},
     protocols::prelude::*,
-    vocabulary::servers::{FinalItems, FinalValues, NO_RECOVERY, Uncontacted, Unused},
+    vocabulary::{
+        list_transactions::{FinalLists, Transaction},
+        servers::{FinalItems, FinalValues, NO_RECOVERY, Traffic, Uncontacted, Unused},
+    },
 };
 use std::collections::VecDeque;
 
 /// The start of each marker, which is an item, or a key and its value.
 const MARKER: &str = "final";
+/// The number of lists that one transaction reads.
+const LISTS_PER_READ: usize = 8;
 /// After so many failed reads in a row, a round ends.
 const FAILED_READS_MAX: u32 = 3;
 const ROUND_PAUSE_MAX: Duration = Duration::from_secs(4);
@@ -41,6 +48,11 @@ enum Request {
     List,
     GetMarker(usize),
     Get(u32),
+    /// With transactions, the markers have a list of their own.
+    AppendMarker(usize),
+    ReadMarkers,
+    /// With the position of its first key.
+    ReadLists(usize),
 }
 
 /// What follows an answer.
@@ -58,12 +70,15 @@ struct Reading {
     items: Vec<i64>,
     /// In the order of the keys.
     values: Vec<i64>,
+    /// In the order of the keys. `items` has their items too.
+    lists: Vec<List<i64>>,
 }
 
 #[derive(Default)]
 pub(super) struct FinalCheck {
     has_items: bool,
     has_registers: bool,
+    has_lists: bool,
     /// Those that a client has tried to write.
     keys: Set<u32>,
     acknowledged_items: Set<i64>,
@@ -105,8 +120,20 @@ fn marker_text(number: usize) -> String {
 }
 
 impl Request {
-    fn line(self) -> String {
+    fn is_write(self) -> bool {
+        matches!(self, Self::AddMarker(_) | Self::SetMarker(_) | Self::AppendMarker(_))
+    }
+
+    fn line(self, keys: &Set<u32>) -> String {
         match self {
+            Self::AppendMarker(number) => {
+                transactions::line([transactions::append_step(MARKER, &marker_text(number))])
+            }
+            Self::ReadMarkers => transactions::line([transactions::read_step(MARKER)]),
+            Self::ReadLists(first) => {
+                let keys = keys.iter().skip(first).take(LISTS_PER_READ);
+                transactions::line(keys.map(|key| transactions::read_step(&lines::key_text(*key))))
+            }
             Self::AddMarker(number) => format!("add {}", marker_text(number)),
             Self::SetMarker(number) => format!("set {0} {0}", marker_text(number)),
             Self::List => "list".to_owned(),
@@ -117,14 +144,16 @@ impl Request {
 }
 
 impl FinalCheck {
-    fn new(hosts: &Hosts<'_>) -> Self {
+    fn new(deadline: Time, hosts: &Hosts<'_>) -> Self {
         let kinds = hosts.setup().workload.asks();
+        let has_lists = hosts.config.traffic == Some(Traffic::Transactions);
         let mut check = Self {
             has_items: kinds.contains(&RequestKind::Append),
             has_registers: kinds.is_empty()
-                || kinds.iter().any(|kind| *kind != RequestKind::Append),
+                || !has_lists && kinds.iter().any(|kind| *kind != RequestKind::Append),
+            has_lists,
             began_at: hosts.now(),
-            deadline: hosts.setup().end,
+            deadline,
             ..Self::default()
         };
         for entry in hosts.history() {
@@ -136,6 +165,13 @@ impl FinalCheck {
                     check.acknowledged_items.insert(value);
                 }
                 _ => {}
+            }
+            let transaction = hosts.custom_request::<Transaction>(entry.op);
+            for (key, item) in transaction.iter().flat_map(Transaction::appends) {
+                check.keys.insert(key);
+                if matches!(entry.ending, Some((_, OpOutcome::Ok(_)))) {
+                    check.acknowledged_items.insert(item);
+                }
             }
         }
         check
@@ -169,16 +205,25 @@ impl FinalCheck {
             requests.extend(
                 self.has_registers.then_some((writer, Request::SetMarker(self.last_marker))),
             );
+            requests.extend(
+                self.has_lists.then_some((writer, Request::AppendMarker(self.last_marker))),
+            );
             return;
         }
         common_markers.clone_from(&self.accepted_markers);
         for &server in servers.iter().filter(|_| !common_markers.is_empty()) {
             requests.extend(self.has_items.then_some((server, Request::List)));
+            requests.extend(self.has_lists.then_some((server, Request::ReadMarkers)));
             let markers = common_markers.iter().filter(|_| self.has_registers);
             requests.extend(markers.map(|number| (server, Request::GetMarker(*number))));
         }
         for &server in servers.iter().filter(|_| !common_markers.is_empty()) {
-            requests.extend(self.keys.iter().map(|key| (server, Request::Get(*key))));
+            if self.has_lists {
+                let firsts = (0..self.keys.len()).step_by(LISTS_PER_READ);
+                requests.extend(firsts.map(|first| (server, Request::ReadLists(first))));
+            } else {
+                requests.extend(self.keys.iter().map(|key| (server, Request::Get(*key))));
+            }
         }
     }
 
@@ -188,9 +233,9 @@ impl FinalCheck {
     }
 
     /// Handles the reply to the first request of the round.
-    fn read_reply(&mut self, reply: &Reply, hosts: &mut Hosts<'_>) -> Next {
+    fn read_reply(&mut self, (line, reply): (&str, &Reply), hosts: &mut Hosts<'_>) -> Next {
         let (server, request) = self.round.requests[0];
-        let is_write = matches!(request, Request::AddMarker(_) | Request::SetMarker(_));
+        let is_write = request.is_write();
         let Reply::Ok(text) = reply else {
             self.note_obstacle(&format!("failed: the driver {}", reply.describe()), hosts);
             if is_write {
@@ -214,7 +259,11 @@ impl FinalCheck {
         }
 
         let awaited = marker_text(self.round.common_markers[0]);
-        self.store((server, request), text, hosts);
+        if self.has_lists {
+            self.store_lists((server, request), transactions::lists_of(line, text), hosts);
+        } else {
+            self.store((server, request), text, hosts);
+        }
         if self.round.common_markers.is_empty() {
             let outcome = format!(
                 "lacked `{awaited}`, which the cluster had accepted: the driver {}",
@@ -234,7 +283,7 @@ impl FinalCheck {
     fn note_obstacle(&mut self, outcome: &str, hosts: &Hosts<'_>) {
         let (server, request) = self.round.requests[0];
         let name = hosts.catalog().node(server);
-        self.obstacle = Some((server, format!("`{name} {}` {outcome}", request.line())));
+        self.obstacle = Some((server, format!("`{name} {}` {outcome}", request.line(&self.keys))));
     }
 
     fn accept_marker(&mut self, now: Time) {
@@ -248,10 +297,9 @@ impl FinalCheck {
     fn store(&mut self, (server, request): (NodeId, Request), text: &str, hosts: &mut Hosts<'_>) {
         let words = text.split_whitespace();
         let (markers, words): (Vec<&str>, Vec<&str>) = words.partition(|it| self.is_marker(it));
-        let Round { common_markers, readings, sent_at, .. } = &mut self.round;
+        let Round { common_markers, readings, .. } = &mut self.round;
         let reading = readings.get_mut(&server).expect("the round has the server");
         match request {
-            Request::AddMarker(_) | Request::SetMarker(_) => unreachable!("it is a write"),
             Request::GetMarker(read) => {
                 common_markers.retain(|number| *number != read || text == marker_text(read));
             }
@@ -271,10 +319,42 @@ impl FinalCheck {
                     report_foreign_value(server, text, hosts);
                 }
                 reading.values.push(value.unwrap_or(0));
-                let length = hosts.now().saturating_since(*sent_at);
-                self.deadline = self.deadline.checked_add(length).unwrap_or(Time::MAX);
+                self.discount_read(hosts.now());
             }
+            _ => unreachable!("it is a write or a transaction"),
         }
+    }
+
+    fn store_lists(
+        &mut self,
+        (server, request): (NodeId, Request),
+        lists: Vec<Vec<String>>,
+        hosts: &mut Hosts<'_>,
+    ) {
+        let Round { common_markers, readings, .. } = &mut self.round;
+        if request == Request::ReadMarkers {
+            return common_markers.retain(|number| lists[0].contains(&marker_text(*number)));
+        }
+        let reading = readings.get_mut(&server).expect("the round has the server");
+        for words in lists {
+            let mut list = List::new();
+            for word in words {
+                match lines::parse_item(&word) {
+                    Some(item) => list.push(item),
+                    None => report_foreign_value(server, &word, hosts),
+                }
+            }
+            reading.items.extend(list.iter());
+            reading.lists.push(list);
+        }
+        reading.items.order();
+        self.discount_read(hosts.now());
+    }
+
+    /// Moves the deadline by the length of a read of keys.
+    fn discount_read(&mut self, now: Time) {
+        let length = now.saturating_since(self.round.sent_at);
+        self.deadline = self.deadline.checked_add(length).unwrap_or(Time::MAX);
     }
 
     /// Returns whether a further round could change the verdict on the one that is just complete.
@@ -295,33 +375,51 @@ impl FinalCheck {
     }
 }
 
+/// Returns the end of `recovers_within`, which counts from the end of the workload or from a later time.
+pub(super) fn deadline_after(time: Time, hosts: &Hosts<'_>) -> Time {
+    let own = time.checked_add(hosts.config.settings.recovers_within).unwrap_or(Time::MAX);
+    own.max(hosts.setup().end)
+}
+
 /// Sets an alarm of the final check, and lets the run last until the request that follows it has ended.
-fn continue_at(alarm: Alarm, at: Time, hosts: &mut Hosts<'_>) {
+pub(super) fn continue_at(alarm: Alarm, at: Time, hosts: &mut Hosts<'_>) {
     let patience = hosts.setup().patience;
     hosts.extend_run(at.max(hosts.now()).checked_add(patience).unwrap_or(Time::MAX));
     alarm.set(Some(at), hosts);
 }
 
 impl Cluster {
-    /// Begins the check, once no driver has work.
+    /// Begins the check, once the operator is done and no driver has work.
     pub(super) fn begin_final_check(&mut self, hosts: &mut Hosts<'_>) {
         if self.is_setting_up() {
             return self.give_up_setup(hosts);
         }
         self.admin_queue.clear();
-        if self.drivers.iter().any(|driver| driver.task.is_some()) {
-            return continue_at(Alarm::FinalCheck, hosts.now() + RETRY_PAUSE, hosts);
+        if let Some(obstacle) = self.operator_obstacle(hosts) {
+            self.report_no_recovery(Some(obstacle), hosts);
+            return self.end_run(hosts);
         }
+        let is_idle = self.drivers.iter().all(|driver| driver.task.is_none());
+        let Some(done_at) = self.operator.done_at.filter(|_| is_idle) else {
+            return continue_at(Alarm::FinalCheck, hosts.now() + RETRY_PAUSE, hosts);
+        };
         for client in self.clients() {
             hosts.take_client(client);
         }
-        self.phase = Phase::FinalCheck(Box::new(FinalCheck::new(hosts)));
+        let deadline = deadline_after(done_at, hosts);
+        self.phase = match hosts.config.traffic {
+            Some(Traffic::Calls) => {
+                Phase::Invariants(Box::new(InvariantCheck::new(&self.calls, hosts.now(), deadline)))
+            }
+            _ => Phase::FinalCheck(Box::new(FinalCheck::new(deadline, hosts))),
+        };
         continue_at(Alarm::NextRequest, hosts.now(), hosts);
     }
 
-    /// Lists the serving servers, without those that a permanent crash or a damaged disk has stopped.
-    fn expected_servers(&self, hosts: &Hosts<'_>) -> Vec<NodeId> {
-        let serving = hosts.catalog().serving.iter().copied();
+    /// Lists the serving servers, without those that the operator, a permanent crash or a damaged disk has
+    /// stopped.
+    pub(super) fn expected_servers(&self, hosts: &Hosts<'_>) -> Vec<NodeId> {
+        let serving = hosts.catalog().serving.iter().copied().filter(|it| !hosts.is_retired(*it));
         serving.filter(|server| self.hosts[usize::from(server.0)].is_expected_to_run()).collect()
     }
 
@@ -337,12 +435,13 @@ impl Cluster {
         }
         let (server, request) = check.round.requests[0];
         check.round.sent_at = hosts.now();
-        self.send_request(FIRST_CLIENT, Task::FinalCheck, (server, &request.line()), hosts);
+        let line = request.line(&check.keys);
+        self.send_request(FIRST_CLIENT, Task::FinalCheck, (server, &line), hosts);
     }
 
-    pub(super) fn read_final_answer(&mut self, reply: &Reply, hosts: &mut Hosts<'_>) {
+    pub(super) fn read_final_answer(&mut self, exchange: (&str, &Reply), hosts: &mut Hosts<'_>) {
         let Phase::FinalCheck(check) = &mut self.phase else { return };
-        let next = check.read_reply(reply, hosts);
+        let next = check.read_reply(exchange, hosts);
         self.proceed(next, hosts);
     }
 
@@ -390,7 +489,11 @@ impl Cluster {
         let keys = check.keys.iter().copied().collect();
         let values = FinalValues { keys, values: reading.values.iter().copied().collect() };
         hosts.note(server, "is read by the final check", |facts| {
-            if check.has_items {
+            if check.has_lists {
+                let keys = values.keys.clone();
+                facts.emit_custom(&FinalLists { keys, lists: reading.lists.clone().into() });
+            }
+            if check.has_items || check.has_lists {
                 facts.emit_custom(&items);
             }
             if check.has_registers {
@@ -410,7 +513,12 @@ impl Cluster {
 
     fn warn_of_unread_servers(&self, hosts: &Hosts<'_>) {
         let expected = self.expected_servers(hosts);
-        for server in hosts.catalog().serving.iter().filter(|server| !expected.contains(server)) {
+        for server in hosts
+            .catalog()
+            .serving
+            .iter()
+            .filter(|server| !expected.contains(server) && !hosts.is_retired(**server))
+        {
             let name = hosts.catalog().node(*server);
             self.run.warn(&format!(
                 "a run has ended with {name} down, after a permanent crash or a fault of its disk, so \
@@ -419,16 +527,26 @@ impl Cluster {
         }
     }
 
-    fn report_no_recovery(&mut self, obstacle: Option<(NodeId, String)>, hosts: &mut Hosts<'_>) {
+    /// Returns whether a fault has left a server down for good, or with a damaged disk.
+    pub(super) fn has_lost_server(&mut self, hosts: &mut Hosts<'_>) -> bool {
+        (0..self.server_count() as u16).map(NodeId).any(|node| {
+            let is_down = !self.host(node.into()).is_expected_to_run() && !hosts.is_retired(node);
+            is_down || hosts.has_damaged_disk(node)
+        })
+    }
+
+    pub(super) fn report_no_recovery(
+        &mut self,
+        obstacle: Option<(NodeId, String)>,
+        hosts: &mut Hosts<'_>,
+    ) {
         let (server, reason) = obstacle.unwrap_or((NodeId(0), "no serving server runs".to_owned()));
-        if let Some(refusal) = self.hosts.iter().find_map(|host| host.suspects.latest()) {
+        let latest = self.hosts.iter().find_map(|host| host.suspects.latest());
+        if let Some(refusal) = latest.map(ToString::to_string).or(self.exit_after_refusal.take()) {
             let reason = format!("{refusal}, and then the cluster has not recovered: {reason}");
             return self.stop_without_verdict(&reason, hosts);
         }
-        let mut nodes = (0..self.server_count() as u16).map(NodeId);
-        let explained = nodes.any(|node| {
-            !self.host(node.into()).is_expected_to_run() || hosts.has_damaged_disk(node)
-        });
+        let explained = self.has_lost_server(hosts);
         let fields = [("reason", reason.into()), ("explained", explained.into())];
         hosts.note(server, "fails the final check", |facts| facts.emit_event(NO_RECOVERY, &fields));
         let output = self.host(server.into()).tail.excerpt_of_outage();

@@ -4,6 +4,7 @@
 //!   SERVER setup · admin NAME · set KEY VALUE · cas KEY OLD NEW · add ITEM   ──▶ ok
 //!   SERVER get KEY ──▶ ok VALUE     `-` if the key has none
 //!   SERVER list    ──▶ ok ITEM…
+//!   SERVER call NAME {…} · check […] · txn […]     see `calls`, `invariants` and `transactions`
 //!   any of them    ──▶ fail TEXT    certainly no effect        err TEXT    unknown
 //! ```
 
@@ -52,7 +53,7 @@ pub(super) fn key_text(key: u32) -> String {
 }
 
 /// A letter and seven digits are easy to find in a log or a file.
-fn item_text(item: i64) -> String {
+pub(super) fn item_text(item: i64) -> String {
     format!("v{item:07}")
 }
 
@@ -63,6 +64,10 @@ fn value_text(value: i64) -> String {
 /// Returns `None` for a text that no client sends.
 pub(super) fn parse_item(text: &str) -> Option<i64> {
     text.strip_prefix('v')?.parse().ok().filter(|item| item_text(*item) == text)
+}
+
+pub(super) fn parse_key(text: &str) -> Option<u32> {
+    text.strip_prefix("key")?.parse().ok().filter(|key| key_text(*key) == text)
 }
 
 /// Finds the items and values in the bytes of a file or a segment.

@@ -159,13 +159,14 @@ fn complaint(lines: &[&OutputLine], now: Time) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::api::host_tracer::Stream;
 
     /// Each line of `output` starts with its time in seconds.
     fn print(tail: &mut OutputTail, output: &str) {
         for line in output.lines() {
             let (seconds, text) = line.split_once(' ').unwrap();
             let at = Time::ZERO + Duration::from_secs(seconds.parse().unwrap());
-            let line = Line { text: text.to_owned(), is_error_output: true, process: 1 };
+            let line = Line { text: text.to_owned(), stream: Stream::Errors, process: 1 };
             tail.push(at, &line, text.to_owned());
         }
     }

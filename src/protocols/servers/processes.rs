@@ -1,19 +1,15 @@
-//! The processes of each host: their boots, their steps, their output and their ends.
+//! The processes of each host: their boots, their steps and their output.
 //!
 //! ```text
 //!   a step ──▶ segments to the network · lines to the log or to a client · the time of the next step
-//!   an exit ──▶ before `setup` has succeeded ──▶ an error of the command
-//!           ├─▶ after a fault of its disk ─────▶ a restart
-//!           ├─▶ after a refused call ──────────▶ inconclusive
-//!           └─▶ otherwise ─────────────────────▶ a violation, and a restart when the faults heal
-//!   the crash of a child ──▶ the same verdicts, and the server goes on
 //! ```
 
 use super::{
-    STALL_STEP, STEPS, SegmentType,
+    STALL_STEP, STEPS, SegmentType, assertions,
     cluster::{Alarm, Cluster, Hosts},
-    drivers::Phase,
+    drivers::{Phase, Task},
     evidence::Evidence,
+    log_events::LogLine,
     log_limit::{Admission, LINES_PER_RUN_MAX, LINES_PER_SECOND_MAX, LogLimit},
     output_tail::OutputTail,
     suspects::Suspects,
@@ -25,7 +21,9 @@ use crate::{
     },
     engine::{
         api::{
-            host_tracer::{HostAction, HostClocks, HostReport, HostSpec, HostStep, Line, Segment},
+            host_tracer::{
+                HostAction, HostClocks, HostReport, HostSpec, HostStep, Line, Segment, Stream,
+            },
             tracer::{CallOutcome, Interruption},
         },
         hosts::Parcel,
@@ -35,7 +33,7 @@ use crate::{
         storage::disk::FileTree,
     },
     protocols::{blocks::traced::TracedRun, prelude::*},
-    vocabulary::servers::EXIT,
+    vocabulary::servers::Traffic,
 };
 
 /// The number of characters that a message quotes of a line.
@@ -54,12 +52,16 @@ pub(super) struct Host {
     is_stopped: bool,
     is_running: bool,
     /// Whether its program has ended by itself, and has not been started again.
-    has_exited: bool,
-    has_hung: bool,
+    pub(super) has_exited: bool,
+    pub(super) has_hung: bool,
+    /// The number of its supervised exits during the final check.
+    pub(super) late_exits: u32,
     /// Whether any host has sent it bytes.
     pub(super) has_received: bool,
     /// No thread runs before this time.
-    ready_at: Time,
+    pub(super) ready_at: Time,
+    /// The settings that the operator has changed, in order.
+    pub(super) variables: Vec<(String, String)>,
     unfinished_syncs: u32,
     pub(super) tail: OutputTail,
     log_limit: LogLimit,
@@ -76,8 +78,10 @@ impl Host {
             is_running: false,
             has_exited: false,
             has_hung: false,
+            late_exits: 0,
             has_received: false,
             ready_at: Time::ZERO,
+            variables: Vec::new(),
             unfinished_syncs: 0,
             tail: OutputTail::default(),
             log_limit: LogLimit::default(),
@@ -135,7 +139,8 @@ impl Cluster {
             return;
         }
         if !std::mem::replace(&mut self.host(host).is_stopped, true) {
-            let unfinished = self.host(host).evidence.unfinished_calls();
+            let unfinished =
+                self.hosts[usize::from(host.0)].evidence.unfinished_calls(&self.finder);
             hosts.record(host, || HostActivity::Crashed { unfinished });
             self.hosts.iter_mut().for_each(|sender| sender.evidence.forget_segments_to(node));
             self.stop(host, state.has_lost_power, hosts);
@@ -161,7 +166,9 @@ impl Cluster {
         state.ready_at = hosts.now() + Duration::from_nanos(nanos);
         state.has_exited = false;
         state.tail.begin_boot();
-        self.step(host, HostAction::Boot { files, draw }, hosts);
+        let variables = &state.variables.clone();
+        let salt = if node.is_some() { 0 } else { self.draw_of_drivers };
+        self.step(host, HostAction::Boot { files, draw, salt, variables }, hosts);
     }
 
     pub(super) fn stop(&mut self, host: Endpoint, has_lost_power: bool, hosts: &mut Hosts<'_>) {
@@ -212,12 +219,13 @@ impl Cluster {
         let index = usize::from(host.0);
         let step = HostStep { host: index, clocks: hosts.clocks(host), action };
         let Host { unfinished_syncs, evidence, .. } = &mut self.hosts[index];
+        let finder = &self.finder;
         let (report, interruption) = self.run.perform_on_host(step, &mut |call| {
             let Some(node) = node else { return Ok(CallOutcome::Done) };
             *unfinished_syncs += u32::from(call.is_sync());
             let result = hosts.call_disk(node, call);
             if result == Ok(CallOutcome::Done) || call.is_sync() {
-                evidence.note_call(node, call, hosts);
+                evidence.note_call(node, call, finder, hosts);
             }
             result
         });
@@ -251,7 +259,7 @@ impl Cluster {
             hosts.reach_step(node, STALL_STEP, Topic::NONE);
         }
         if let Some(interruption) = interruption {
-            self.handle_interruption(host, interruption, hosts);
+            self.handle_interruption(host, interruption, report.ending, hosts);
         }
     }
 
@@ -285,10 +293,16 @@ impl Cluster {
         is_last_step: bool,
         hosts: &mut Hosts<'_>,
     ) {
-        let owner = self.owner(host);
-        if let Err(client) = owner
-            && !line.is_error_output
+        if line.stream == Stream::Assertions {
+            if hosts.config.settings.assertions {
+                self.read_assertion(host, &line.text, hosts);
+            }
+            return;
+        }
+        if let Err(client) = self.owner(host)
+            && line.stream == Stream::Answers
             && !is_last_step
+            && !(hosts.config.settings.assertions && assertions::is_banner(&line.text))
         {
             return self.read_answer(client, &line.text, hosts);
         }
@@ -297,18 +311,41 @@ impl Cluster {
         }
         self.host(host).tail.push(hosts.now(), line, start_of(&line.text, QUOTED_MAX));
         self.log_line(host, &line.text, hosts);
+        self.report_events(host, &line.text, hosts);
+    }
 
-        let Ok(node) = owner else { return };
+    /// Reports each event that a line is. Only those of a server are steps that a fault can follow.
+    fn report_events(&self, host: Endpoint, text: &str, hosts: &mut Hosts<'_>) {
+        let line = LogLine::new(text, hosts.config.traffic != Some(Traffic::Calls));
         for (step, pattern) in (STEPS.len() as u16..).zip(&self.patterns) {
-            if let Some(fields) = pattern.find(&line.text)
-                && !hosts.node_state(node).is_down
-            {
-                hosts.record(host, || pattern.describe(&fields));
-                hosts.reach_step_with(node, step, Topic::NONE, |facts| {
-                    facts.emit_event(pattern.name.as_str(), &fields);
-                });
+            let Some(fields) = pattern.find(&line) else { continue };
+            let name = pattern.name.as_str();
+            let describe = || pattern.describe(&fields, self.finder.values_in(text.as_bytes()));
+            match self.owner(host) {
+                Ok(node) if hosts.node_state(node).is_down => {}
+                Ok(node) => {
+                    hosts.record(host, describe);
+                    hosts.reach_step_with(node, step, Topic::NONE, |it| {
+                        it.emit_event(name, &fields);
+                    });
+                }
+                Err(client) => {
+                    hosts.record(host, describe);
+                    hosts.count_step(step);
+                    hosts.trace_note(host, || format!("logs the event {name}"));
+                    let fields = [vec![("node", client.to_string().into())], fields].concat();
+                    hosts.emit(self.reporter_of(host, hosts), |it| it.emit_event(name, &fields));
+                }
             }
         }
+    }
+
+    /// Returns the server that states a host's facts. For a driver, that is the one of its request.
+    pub(super) fn reporter_of(&self, host: Endpoint, hosts: &Hosts<'_>) -> NodeId {
+        self.owner(host).unwrap_or_else(|client| match self.drivers[usize::from(client.0)].task {
+            Some((Task::Operation(op), _)) => hosts.operation(op).node,
+            _ => NodeId(0),
+        })
     }
 
     fn log_line(&mut self, host: Endpoint, line: &str, hosts: &mut Hosts<'_>) {
@@ -328,89 +365,6 @@ impl Cluster {
         hosts.record(host, || HostActivity::Printed(start_of(text, TRACED_MAX)));
     }
 
-    fn handle_interruption(
-        &mut self,
-        host: Endpoint,
-        interruption: Interruption,
-        hosts: &mut Hosts<'_>,
-    ) {
-        let subject = self.host(host).describe();
-        let is_hung = matches!(interruption, Interruption::Hung(_));
-        let how = match interruption {
-            Interruption::Unmodelled(reason) => {
-                return self.stop_without_verdict(&format!("in {subject}, {reason}"), hosts);
-            }
-            Interruption::Misbehaved(reason) => {
-                self.abort(&format!("{subject} {}", sanitize_lines(&reason)))
-            }
-            Interruption::Ended(how) => how,
-            Interruption::Hung(_) => {
-                "hung, computing for longer than `--program-timeout` without a system call"
-                    .to_owned()
-            }
-        };
-        let node = match self.owner(host) {
-            Ok(node) if !self.is_setting_up() || hosts.has_injected_fault() => node,
-            owner => self.abort_after_exit(host, &how, owner.is_ok()),
-        };
-
-        self.stop(host, false, hosts);
-        if hosts.node_state(node).is_down {
-            return;
-        }
-        self.report_exit(node, &how, None, hosts);
-        if hosts.has_disk_fault(node) {
-            return hosts.restart_after_disk_fault(node, &how);
-        }
-        let state = self.host(host);
-        state.has_exited = true;
-        // Each hang takes the whole timeout, so a server gets one further attempt.
-        if !(is_hung && std::mem::replace(&mut state.has_hung, true)) {
-            hosts.restart_after_exit(node, &how);
-        }
-    }
-
-    /// Tells the checks that a server's program, or the child with this id, has ended by itself.
-    fn report_exit(&mut self, node: NodeId, how: &str, child: Option<i32>, hosts: &mut Hosts<'_>) {
-        let state = self.host(node.into());
-        let explained = hosts.has_disk_fault(node);
-        if let Some(refusal) = state.suspects.latest().filter(|_| !explained) {
-            let reason = format!("{refusal}, and then {} {how}", state.describe());
-            return self.stop_without_verdict(&reason, hosts);
-        }
-        let how = sanitize(how);
-        let reason = state.tail.reason_of_exit(hosts.now(), child);
-        let fields = [
-            ("how", how.clone().into()),
-            ("output", reason.line.into()),
-            ("explained", explained.into()),
-        ];
-        hosts.note(node, &how, |facts| facts.emit_event(EXIT, &fields));
-        hosts.record(node.into(), || HostActivity::Failed { output: reason.excerpt });
-        if !explained {
-            self.run.mark_failed();
-        }
-    }
-
-    /// Reports the exit of a driver, or of a server that has never served.
-    fn abort_after_exit(&mut self, host: Endpoint, how: &str, is_server: bool) -> ! {
-        let state = self.host(host);
-        let (occasion, advice) = match is_server {
-            true => (
-                " before `setup` had succeeded",
-                "correct its command, or keep it in the foreground if it has put itself in the background",
-            ),
-            false => ("", "a driver must catch its errors, and answer them with `fail` or `err`"),
-        };
-        let refusal = state.last_refusal();
-        let message = format!(
-            "{} {how}{occasion}\n{advice}{refusal}{}",
-            state.describe(),
-            state.last_output()
-        );
-        self.abort(&message)
-    }
-
     /// Stops the whole command, because every seed would repeat the mistake.
     pub(super) fn abort(&self, message: &str) -> ! {
         self.run.reject_program(message.to_owned());
@@ -424,6 +378,7 @@ impl Cluster {
     }
 
     pub(super) fn end_run(&mut self, hosts: &mut Hosts<'_>) {
+        self.warn_of_idle_servers(hosts);
         self.phase = Phase::Over;
         hosts.end_run();
     }

@@ -10,6 +10,7 @@
 //!   Charges          charges with idempotency keys
 //!   BankAccounts     deposits, withdrawals and transfers
 //!   Shoppers         page reads, purchases and price changes
+//!   Transactions     appends to lists and reads of them, for real servers
 //!   Calls            calls of a user's own operations, by name
 //!   Requests         an explicit list of timed requests, for scripts and exact counts
 //! ```
@@ -48,6 +49,8 @@ pub mod rows;
 
 pub mod shoppers;
 
+mod transactions;
+
 pub mod transfers;
 
 /// An entry in the workload registry.
@@ -74,6 +77,7 @@ pub const SETTINGS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<rows::Rows>("Rows"),
     ArgumentSchema::of::<bank_accounts::BankAccounts>("BankAccounts"),
     ArgumentSchema::of::<shoppers::Shoppers>("Shoppers"),
+    ArgumentSchema::of::<transactions::Transactions>("Transactions"),
     ArgumentSchema::of::<Vec<calls::CallStream>>("Calls"),
     ArgumentSchema::of::<Vec<requests::ScriptedRequest>>("Requests"),
 ];
@@ -96,6 +100,7 @@ pub fn all() -> Vec<WorkloadEntry> {
         rows::ENTRY,
         bank_accounts::ENTRY,
         shoppers::ENTRY,
+        transactions::ENTRY,
         calls::ENTRY,
         requests::ENTRY,
     ]

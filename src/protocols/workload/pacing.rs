@@ -18,6 +18,7 @@ use crate::{
         quantity::Rate,
         sampler::{Distribution, Sampler},
     },
+    engine::events::custom::CustomValue,
     engine::{
         clients::{ClientRequest, NextTiming, OpenLoop, RequestStream, RequestTarget, Spacing},
         events::request_kinds::RequestKind,
@@ -50,6 +51,11 @@ pub(super) trait OperationGenerator: Debug + Send + Sync {
 
     /// Returns the client's operation with index `draw.nth()`.
     fn operation(&self, draw: &mut OperationRng<'_>) -> Operation;
+
+    /// Returns the whole of a custom request that does not fit in its operation.
+    fn word(&self, _: &mut OperationRng<'_>) -> Option<CustomValue> {
+        None
+    }
 
     /// Returns a delay before the next operation that overrides the normal pacing, if any.
     fn delay_override(&self, _: &mut OperationRng<'_>) -> Option<Duration> {
@@ -280,6 +286,10 @@ impl Workload for PacedWorkload {
 
     fn accounts(&self) -> Vec<RangeInclusive<u32>> {
         self.generator.accounts().into_iter().collect()
+    }
+
+    fn word(&self, draw: &mut OperationRng<'_>) -> Option<CustomValue> {
+        self.generator.word(draw)
     }
 
     fn first(&self, draw: &mut OperationRng<'_>) -> Duration {

@@ -15,26 +15,34 @@ mod listings;
 mod outages;
 mod trail;
 
-use super::{Story, and_list, events::Wording};
+use super::{Story, and_list, events::Wording, step::Shape};
 use crate::{
-    base::order::Order as _,
-    checkers::{CheckResult, Citation, Witness},
+    base::{order::Order as _, symbol::Symbol},
+    checkers::{CheckResult, Citation, FindingKind, Witness},
     engine::{
-        events::operations::{OpOutcome, Operation},
+        events::{
+            custom::CustomType as _,
+            operations::{OpOutcome, Operation},
+        },
         network::Endpoint,
         observe::trace::host_notes::{HostActivity, HostNote},
     },
     report::{
-        causality::{faults::Faults, trace::end_of},
+        causality::{
+            faults::{Faults, node_at},
+            trace::end_of,
+        },
         panic::shown_name,
         prelude::*,
         text::sanitize,
     },
+    vocabulary::calls::Call,
 };
 
 /// A run with no more requests than these was written or shrunk for all of them.
 const FEW_REQUESTS: usize = 5;
 const LOG_EVENTS_MAX: usize = 6;
+const OPERATOR_STEPS_MAX: usize = 12;
 const OPENED_FILES_MAX: usize = 4;
 
 /// A step, with the latest event before it. That orders the steps of one instant.
@@ -51,7 +59,7 @@ struct Teller<'a> {
     requests: Vec<&'a HistoryEntry>,
     /// The time of the first request or citation.
     since: Time,
-    /// The last event that the witness cites.
+    /// The last event that the witness cites, or that precedes its deadline.
     horizon: EventId,
 }
 
@@ -74,13 +82,18 @@ pub(super) fn story(
 ) -> Story {
     crate::base::playground_module::not_in_playground();
     let faults = Faults::of(run);
-    let teller = Teller::new(run, &faults, &witness.citations, requests_of(run, witness));
+    let finding = run.finding(result.property);
+    let mut teller = Teller::new(run, &faults, &witness.citations, requests_of(run, witness));
+    if finding.kind != FindingKind::Occurred {
+        teller.extend_to(finding.deadline.map_or(Time::MAX, |limit| limit.due_at));
+    }
     let mut placed: Vec<Placed> =
         teller.requests.iter().map(|it| teller.request_step(it)).collect();
     let (fault_steps, file_crash) = teller.fault_steps(unneeded);
     placed.extend(fault_steps);
     placed.extend(teller.trail_steps());
-    placed.extend(teller.log_event_steps());
+    placed.extend(teller.log_event_steps(&finding.names));
+    placed.extend(teller.operator_steps());
     for citation in &witness.citations {
         teller.add_citation(citation, &mut placed);
     }
@@ -108,9 +121,10 @@ pub(in crate::report) fn cluster_sentences(run: &Run) -> Table<EventId, String> 
     of_faults.chain(of_requests).collect()
 }
 
-/// Returns the key and the value of a write. An item has no key.
-const fn written(call: &HistoryEntry) -> Option<(Option<u32>, i64)> {
+/// Returns the key and the value of a write. An item has no key, and the value of a call is its number.
+fn written(call: &HistoryEntry) -> Option<(Option<u32>, i64)> {
     match call.operation {
+        Operation::Own { kind, .. } if kind == Call::INFO.kind => Some((None, call.op.0.into())),
         Operation::Append { value, .. } => Some((None, value)),
         Operation::Write { key, value } | Operation::Cas { key, value, .. } => {
             Some((Some(key), value))
@@ -161,6 +175,12 @@ impl<'a> Teller<'a> {
         }
     }
 
+    /// Lets the story go on until a deadline, since a fault after the last cited event may be its cause.
+    fn extend_to(&mut self, deadline: Time) {
+        let earlier = self.run.entries.iter().rfind(|entry| entry.at <= deadline);
+        self.horizon = self.horizon.max(earlier.map_or(self.horizon, |entry| entry.event));
+    }
+
     /// Iterates over the notes up to the violation.
     fn notes(&self) -> impl DoubleEndedIterator<Item = &'a HostNote> + use<'a> {
         let notes = &self.run.details.host_notes;
@@ -168,7 +188,12 @@ impl<'a> Teller<'a> {
     }
 
     fn step_of_note(&self, note: &HostNote, predicate: &str) -> Step {
-        Step::of_node(self.run, NodeId(note.host.0), note.at, predicate)
+        self.step_of_host(note.host, note.at, predicate)
+    }
+
+    fn step_of_host(&self, host: Endpoint, at: Time, predicate: &str) -> Step {
+        let text = format!("{} {predicate}", self.run.catalog.endpoint(host));
+        Step::new(node_at(self.run, host), &text, Shape::Note(host).mark(at, predicate))
     }
 
     fn is_cited(&self, event: EventId) -> bool {
@@ -186,6 +211,9 @@ impl<'a> Teller<'a> {
     fn request_text(&self, call: &HistoryEntry) -> String {
         match call.operation {
             Operation::Append { value, .. } => format!("add the item {value} ({})", call.op),
+            _ if call.operation.called_name().is_some() => {
+                format!("run {} ({})", self.wording.operation_text(call), call.op)
+            }
             _ => format!("{} ({})", self.wording.operation_text(call), call.op),
         }
     }
@@ -207,22 +235,40 @@ impl<'a> Teller<'a> {
         call.node
     }
 
-    /// Tells the last occurrence of each log event before the story begins, and the first ones in it.
-    fn log_event_steps(&self) -> Vec<Placed> {
+    /// Tells the last occurrence of each log event before the story begins, and the first ones in it. Of
+    /// the events that a rule names, its witness cites those that matter. An event with a client's value
+    /// is told only if that value is one of the story's.
+    fn log_event_steps(&self, of_rule: &[Symbol]) -> Vec<Placed> {
         let mut earlier = Table::new();
         let mut later = Vec::new();
+        let mut own = Vec::new();
         for note in self.notes() {
-            let HostActivity::Logged { name, fields } = &note.activity else { continue };
+            let HostActivity::Logged { name, fields, values } = &note.activity else { continue };
+            let is_own = values.iter().any(|value| self.name_of_value(*value).is_some());
+            if of_rule.contains(&Symbol::new(name)) || !values.is_empty() && !is_own {
+                continue;
+            }
             let fields = if fields.is_empty() { String::new() } else { format!(" ({fields})") };
             let step = self.step_of_note(note, &format!("logged the event {name}{fields}"));
             let placed = Placed::at_note(note, step.in_event(note.after));
-            if note.at < self.since {
+            if is_own {
+                own.push(placed);
+            } else if note.at < self.since {
                 earlier.insert(*name, placed);
             } else if later.len() < LOG_EVENTS_MAX {
                 later.push(placed);
             }
         }
-        earlier.into_iter().map(|(_, placed)| placed).chain(later).collect()
+        own.truncate(LOG_EVENTS_MAX);
+        earlier.into_iter().map(|(_, placed)| placed).chain(later).chain(own).collect()
+    }
+
+    fn operator_steps(&self) -> Vec<Placed> {
+        let steps = self.notes().rev().filter_map(|note| {
+            let HostActivity::Operated(predicate) = &note.activity else { return None };
+            Some(Placed::at_note(note, self.step_of_note(note, predicate).in_event(note.after)))
+        });
+        steps.take(OPERATOR_STEPS_MAX).collect()
     }
 
     /// Tells a cited event, unless it belongs to a request or is a fault.
@@ -233,11 +279,23 @@ impl<'a> Teller<'a> {
             TraceKind::Boot => self.boot_step(entry),
             _ => {
                 placed.extend(self.last_output(entry));
-                let says = citation.says.clone() + &self.items_clause(citation);
-                self.wording.cited_step(&Citation { says, ..citation.clone() })
+                let says = self.predicate_of(citation);
+                match node_at(self.run, entry.who) {
+                    Some(_) => self.wording.cited_step(&Citation { says, ..citation.clone() }),
+                    // A server has stated this fact for a driver.
+                    None => self.step_of_host(entry.who, entry.at, &says).in_event(entry.event),
+                }
             }
         };
         placed.push(Placed::of(step.of_kind(StepKind::Evidence)));
+    }
+
+    fn predicate_of(&self, citation: &Citation) -> String {
+        let is_logged = |name: &str| self.run.catalog.steps.iter().any(|step| step.name == name);
+        match self.run.cited_event(citation) {
+            Some(event) if is_logged(&event.name) => format!("logged the event {}", citation.says),
+            _ => citation.says.clone() + &self.items_clause(citation),
+        }
     }
 
     fn boot_step(&self, boot: &TraceEntry) -> Step {

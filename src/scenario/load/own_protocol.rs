@@ -43,7 +43,7 @@ impl Loader<'_> {
         scenario: Option<&Scenario>,
     ) {
         if let Some(name) = self.protocol_name().filter(|_| self.names_servers()) {
-            return hosts::add_check(checks, name);
+            return self.errors.extend(hosts::add_check(checks, catalog, name));
         }
         let name = self.own_protocol();
         let may_be_own = name.is_some() || self.root.field(self.text, "protocol").is_none();

@@ -175,11 +175,10 @@ fn commands_of(readme: &str) -> Vec<String> {
     lines.map(|line| line.split(" --program ").next().unwrap().to_owned()).collect()
 }
 
-#[test]
-#[ignore = "slow, and needs Python"]
-fn the_starter_goes_from_its_failure_to_a_green_guard_by_the_commands_of_its_readme() {
-    let folder = Folder::new("servers_starter");
-    folder.expect(0, &["new", "servers", "."]);
+/// Follows the README of a starter, whose `file` has a bug that `repair` removes.
+fn follow_starter(flags: &[&str], file: &str, repair: fn(&str) -> String) {
+    let folder = Folder::new(&format!("servers_starter_{file}"));
+    folder.expect(0, &[&["new", "servers", "."], flags].concat());
     let call = |code, line: &str| {
         let arguments: Vec<_> = line.split(' ').chain(["--program", "sh node.sh"]).collect();
         folder.expect(code, &arguments)
@@ -190,14 +189,28 @@ fn the_starter_goes_from_its_failure_to_a_green_guard_by_the_commands_of_its_rea
     let json: Value = serde_json::from_str(&call(1, &format!("{sweep} -f json"))).unwrap();
     call(0, &shrink.replace("SEED", json[0]["failures"][0]["smallest_seed"].as_str().unwrap()));
 
-    let planted = folder.read("store.py");
-    let (publish, sync) = ("            self.publish(item)\n", "            os.fsync(self.file)\n");
-    folder.write(
-        "store.py",
-        &planted.replace(publish, "").replace(sync, &format!("{sync}{publish}")),
-    );
+    let planted = folder.read(file);
+    folder.write(file, &repair(&planted));
     call(0, &format!("{ci} -n 5"));
 
-    folder.write("store.py", &planted);
+    folder.write(file, &planted);
     call(1, &format!("{ci} -n 5"));
+}
+
+#[test]
+#[ignore = "slow, and needs Python"]
+fn the_starter_goes_from_its_failure_to_a_green_guard_by_the_commands_of_its_readme() {
+    follow_starter(&[], "store.py", |planted| {
+        let (publish, sync) =
+            ("            self.publish(item)\n", "            os.fsync(self.file)\n");
+        planted.replace(publish, "").replace(sync, &format!("{sync}{publish}"))
+    });
+}
+
+#[test]
+#[ignore = "slow, and needs Python"]
+fn the_starter_with_calls_does_so_too() {
+    follow_starter(&["--calls"], "services.py", |planted| {
+        planted.replace("kind text)", "kind text, unique (id, kind))")
+    });
 }

@@ -1,4 +1,5 @@
-//! All isolation levels: those that a scenario can name, in [`Level`], and four more for `judge`.
+//! All isolation levels: those that a scenario can name, in [`Level`], and four more for `judge` and real
+//! servers.
 //!
 //! ```text
 //!   read-uncommitted ◀ read-committed ◀ read-atomic ◀ snapshot-isolation ◀ serializable
@@ -13,7 +14,7 @@
 use super::Level;
 
 /// An isolation level. Every level is declared after those that it implies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
 #[expect(clippy::enum_variant_names, reason = "the standard names of the levels")]
 pub(crate) enum Isolation {
     ReadUncommitted,

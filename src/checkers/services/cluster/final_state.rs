@@ -10,6 +10,8 @@ use crate::{
         prelude::*,
         support::{verdicts::completion_order, wording::witness},
     },
+    engine::events::custom::ValueRole,
+    vocabulary::list_transactions::Transaction,
 };
 use std::collections::BTreeMap;
 
@@ -58,11 +60,16 @@ struct Read {
 
 #[derive(Default)]
 pub(super) struct FinalState {
-    writes: BTreeMap<OpId, Write>,
+    decoder: FactDecoder,
+    /// The latest invocation. The steps of a transaction follow it.
+    invoked: Option<Signal>,
+    /// By their operations, and their positions among its writes.
+    writes: BTreeMap<(OpId, usize), Write>,
     reads: BTreeMap<OpId, Read>,
     /// The items of each are in ascending order.
     pub(super) listings: Vec<Reading<Vec<i64>>>,
     pub(super) registers: Vec<Reading<Table<u32, i64>>>,
+    pub(super) lists: Vec<Reading<Table<u32, List<i64>>>>,
 }
 
 /// The writes of each key and value.
@@ -74,6 +81,7 @@ fn count_of(items: &[i64], item: i64) -> usize {
 
 impl FinalState {
     pub(super) fn on_signal(&mut self, signal: &Signal) {
+        self.read_transaction(signal);
         match signal.what {
             SignalKind::Invoked(op, _, Operation::Read { key }) => {
                 self.reads.insert(op, Read { key, invoked: *signal, answered: None });
@@ -86,10 +94,10 @@ impl FinalState {
                     }
                     _ => return,
                 };
-                self.writes.insert(op, Write { key, value, invoked: *signal, ended: None });
+                self.writes.insert((op, 0), Write { key, value, invoked: *signal, ended: None });
             }
             SignalKind::Ended(op, outcome) => {
-                if let Some(write) = self.writes.get_mut(&op) {
+                for (_, write) in self.writes.range_mut((op, 0)..=(op, usize::MAX)) {
                     write.ended = Some((*signal, outcome));
                 }
                 if let (Some(read), OpOutcome::Ok(Some(value))) = (self.reads.get_mut(&op), outcome)
@@ -98,6 +106,21 @@ impl FinalState {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Takes each append of a transaction for the addition of an item.
+    fn read_transaction(&mut self, signal: &Signal) {
+        if matches!(signal.what, SignalKind::Invoked(..)) {
+            self.invoked = Some(*signal);
+        }
+        if let Some(decoded) = self.decoder.feed(signal)
+            && let (ValueRole::Asks(op), Some(invoked)) = (decoded.role, self.invoked)
+            && let Some(transaction) = decoded.said.decode::<Transaction>()
+        {
+            for (index, (_, value)) in transaction.appends().enumerate() {
+                self.writes.insert((op, index), Write { key: None, value, invoked, ended: None });
+            }
         }
     }
 
@@ -201,7 +224,20 @@ impl FinalState {
                 return Some(witness(message, &cited));
             }
         }
-        None
+        self.find_different_list(catalog)
+    }
+
+    /// Finds a list whose items two servers have in different orders, or under different keys.
+    fn find_different_list(&self, catalog: &Catalog) -> Option<Witness> {
+        self.lists.windows(2).find_map(|pair| {
+            let mut both = pair[0].content.iter().zip(pair[1].content.values());
+            let ((key, one), other) = both.find(|((_, one), other)| one != other)?;
+            let [one_name, other_name] = [&pair[0], &pair[1]].map(|it| catalog.node(it.node));
+            let message = format!(
+                "at the end, key {key} is {one:?} on {one_name}, and {other:?} on {other_name}"
+            );
+            Some(witness(message, &[pair[0].signal, pair[1].signal]))
+        })
     }
 
     /// Returns the invocation of the last write of each value.

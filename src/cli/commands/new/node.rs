@@ -113,15 +113,24 @@ pub(super) fn write_engine(environment: &Environment<'_>, path: &Path) -> Code {
     write_new_files(environment, path, files.collect(), &sweep_command("store.ron", "store.py"))
 }
 
-/// Writes a replicated store that loses items, with its driver, its scenario and its CI job.
-pub(super) fn write_servers(environment: &Environment<'_>, path: &Path) -> Code {
+/// Writes a replicated store that loses items, or a saga that charges twice, with its driver, its scenario
+/// and its CI job.
+pub(super) fn write_servers(environment: &Environment<'_>, path: &Path, has_calls: bool) -> Code {
+    const WORKFLOW: &str = "workflow.yml";
     let place = |name| match name {
-        "workflow.yml" => path.join(".github/workflows/splitbrain.yml"),
+        WORKFLOW => path.join(".github/workflows/splitbrain.yml"),
         _ => path.join(name),
     };
-    let files = template("servers").into_iter().map(|(name, text)| (place(name), text));
-    let next = "splitbrain sweep store.ron --chaos --max-failures 1 --program 'sh node.sh'";
-    write_new_files(environment, path, files.collect(), next)
+    let mut files = template("servers");
+    if has_calls {
+        files.retain(|(name, _)| *name == WORKFLOW);
+        files.extend(template("servers_calls"));
+    }
+    let (scenario, _) = files.iter().find(|(name, _)| is_scenario(name)).expect("it has one");
+    let next =
+        format!("splitbrain sweep {scenario} --chaos --max-failures 1 --program 'sh node.sh'");
+    let files = files.into_iter().map(|(name, text)| (place(name), text));
+    write_new_files(environment, path, files.collect(), &next)
 }
 
 fn sweep_command(scenario: &str, program: &str) -> String {

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   run ──▶ each node's last crash ──a rerun, step by step──▶ files/NODE/PATH
+//!   real servers ──▶ each one's folder at the violation ──▶ files/NODE/PATH
 //!   a traced program's private files, as the next boot has found them ──▶ files/NODE.outside/PATH
 //! ```
 //!
@@ -29,11 +30,22 @@ const FOLDER: &str = "files";
 
 /// Writes the files below `run_folder`, in place of an earlier export. Returns the folder of each node.
 pub(super) fn export(run: &Run, plan: &Plan, run_folder: &Path) -> Result<Vec<String>, String> {
-    let disks = after_crashes(run, plan);
+    let disks =
+        if run.catalog.has_hosts() { at_violation(run, plan) } else { after_crashes(run, plan) };
     if disks.is_empty() && private_files(run).is_empty() {
-        return Err("--export files: no node of this run has files after a crash".to_owned());
+        let moment = if run.catalog.has_hosts() { "" } else { " after a crash" };
+        return Err(format!("--export files: no node of this run has files{moment}"));
     }
     write(disks, run, run_folder)
+}
+
+/// Returns the files of each real server at the violation, or else at the end of the run.
+fn at_violation(run: &Run, plan: &Plan) -> Vec<(NodeId, FileTree)> {
+    let last = last_cited(run).unwrap_or(EventId(u32::MAX));
+    let mut simulation = plan.start_rerun(run);
+    while simulation.trace().latest() < last && simulation.step() {}
+    let servers = (0..run.catalog.nodes.len() as u16).map(NodeId);
+    servers.map(|it| (it, simulation.files(it))).filter(|(_, files)| !files.is_empty()).collect()
 }
 
 /// Returns the files of each node that has any after its last crash before the violation.
@@ -113,12 +125,16 @@ fn write_private_files(files: &PrivateFiles, folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns each node's last crash before the violation, or in the whole run, in their order.
-fn last_crashes(run: &Run) -> Vec<(EventId, NodeId)> {
-    let last_cited = run.results_by_prominence().find_map(|result| match &result.verdict {
+fn last_cited(run: &Run) -> Option<EventId> {
+    run.results_by_prominence().find_map(|result| match &result.verdict {
         Verdict::Violated(witness) => witness.citations.iter().map(|cited| cited.event).max(),
         _ => None,
-    });
+    })
+}
+
+/// Returns each node's last crash before the violation, or in the whole run, in their order.
+fn last_crashes(run: &Run) -> Vec<(EventId, NodeId)> {
+    let last_cited = last_cited(run);
     let mut crashes: Vec<(EventId, NodeId)> = Vec::new();
     for entry in run.entries.iter().filter(|entry| entry.kind == TraceKind::Crash) {
         if last_cited.is_some_and(|last| last < entry.event) {

@@ -24,11 +24,15 @@ pub(crate) enum HostActivity {
     Logged {
         name: &'static str,
         fields: String,
+        /// The clients' values that the line has.
+        values: Vec<i64>,
     },
     /// A driver has got this line.
     Asked(String),
     /// It completes "the driver …".
     Answered(String),
+    /// A step of the operator. It completes "the server …".
+    Operated(String),
     /// `setup` has succeeded on every serving server.
     SetUp,
     /// The first write of a client's value to this file.

@@ -8,6 +8,7 @@
 //! The tracer follows the links itself, because Linux would not find the private entries behind them.
 
 use super::prelude::*;
+use crate::engine::api::host_tracer::ASSERTIONS_FOLDER;
 use crate::linux::tracer::{
     descriptors::link,
     inodes::FileKey,
@@ -24,8 +25,8 @@ use std::{
 /// Linux follows no more links in one path.
 const LINKS_MAX: u32 = 40;
 /// The tracer decides what exists below these.
-const VIRTUAL_PATHS: [&str; 6] =
-    ["/proc", "/sys", "/dev/fd", "/dev/stdin", "/dev/stdout", "/dev/stderr"];
+const VIRTUAL_PATHS: [&str; 7] =
+    ["/proc", "/sys", "/dev/fd", "/dev/stdin", "/dev/stdout", "/dev/stderr", ASSERTIONS_FOLDER];
 /// The names there, besides the entries of `fd`, that lead to an open file.
 const OPEN_FILE_LINKS: [&str; 6] = ["cwd", "root", "exe", "stdin", "stdout", "stderr"];
 

@@ -10,6 +10,7 @@ use super::{
     prelude::*,
     system::{MEMORY_BYTES, PROCESSORS},
 };
+use crate::engine::api::host_tracer::{ASSERTIONS_FILE, ASSERTIONS_FOLDER};
 use crate::{
     base::digest::digest,
     linux::{
@@ -151,6 +152,10 @@ impl Call<'_, '_> {
 
         let names: Vec<&str> = text.split('/').skip(1).collect();
         match names[..] {
+            _ if text == ASSERTIONS_FILE => Ok(self.machine.output.path_of_assertions()),
+            _ if text == ASSERTIONS_FOLDER => {
+                Ok(self.machine.output.path_of_assertions().map(|_| "/dev".into()))
+            }
             ["dev", "tty"] => Err(Errno::ENXIO.into()),
             ["dev", "ptmx"] => self.refuse("pseudo-terminals", Errno::ENOENT).and(Ok(None)),
             ["dev", "stdin"] => self.process_entry(self.process, &["fd", "0"]),

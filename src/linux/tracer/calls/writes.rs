@@ -9,6 +9,7 @@ use super::{
     prelude::*,
     transfers::Transfer,
 };
+use crate::engine::api::host_tracer::Stream;
 use crate::{
     engine::{
         api::tracer::{CallOutcome, FileCall, KernelModel},
@@ -156,6 +157,10 @@ impl Call<'_, '_> {
     }
 
     pub(super) fn truncate_descriptor(&mut self, descriptor: Fd, length: u64) -> Served {
+        // Go's SDK drops all assertions unless it can empty their file.
+        if matches!(self.kind(descriptor)?, Kind::Output(Stream::Assertions)) {
+            return DONE;
+        }
         let target = self.target(descriptor)?;
         self.files.folder.trace_maps_before_change(self.disk)?;
         let result = self.run()?;

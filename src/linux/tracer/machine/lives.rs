@@ -9,7 +9,10 @@ use super::{
     signals::{CRASHES, Origin, bit},
 };
 use crate::{
-    engine::api::{host_tracer::ChildCrash, tracer::KernelModel},
+    engine::api::{
+        host_tracer::{ChildCrash, Ending},
+        tracer::KernelModel,
+    },
     linux::{
         kernel::{
             Id,
@@ -142,13 +145,19 @@ impl Machine {
             }
         }
         let status = self.group.reap(pid)?;
+        let has_crashed =
+            libc::WIFSIGNALED(status) && bit(libc::WTERMSIG(status)) & CRASHES & !sent_signals != 0;
         if id == self.root {
+            if let Some(slices) = &mut self.slices {
+                slices.ending = Some(match status {
+                    0 => Ending::Success,
+                    _ if has_crashed => Ending::Crash,
+                    _ => Ending::Failure,
+                });
+            }
             return Err(Halt::Ended(status));
         }
-        if let Some(slices) = &mut self.slices
-            && libc::WIFSIGNALED(status)
-            && bit(libc::WTERMSIG(status)) & CRASHES & !sent_signals != 0
-        {
+        if let Some(slices) = self.slices.as_mut().filter(|_| has_crashed) {
             let name = program.path.file_name().unwrap_or_default().display();
             let how = format!("had a child, {name}, that {}", ending(status));
             slices.crashes.push(ChildCrash { process: id.0, how });

@@ -5,9 +5,12 @@
 //!   a sync ──▶ its thread waits until the simulated disk has finished; the others go on
 //! ```
 
-use super::{Machine, Surroundings, check, waiting_calls::WaitingCalls};
+use super::{Machine, Surroundings, check, signals::Origin, waiting_calls::WaitingCalls};
 use crate::{
-    engine::api::{host_tracer::ChildCrash, tracer::FileCall},
+    engine::api::{
+        host_tracer::{ChildCrash, Ending},
+        tracer::FileCall,
+    },
     linux::{
         kernel::{
             Id,
@@ -35,6 +38,7 @@ pub(in crate::linux::tracer) struct Slices {
     pub(in crate::linux::tracer) waiting: WaitingCalls,
     /// Those that have not been reported.
     pub(in crate::linux::tracer) crashes: Vec<ChildCrash>,
+    pub(in crate::linux::tracer) ending: Option<Ending>,
     /// The bytes that the program's input has not taken yet.
     pub(in crate::linux::tracer) input: Vec<u8>,
     stalls_counted_since: Duration,
@@ -92,6 +96,11 @@ impl Machine {
         let input = std::mem::take(&mut self.slices().input);
         self.slices().input = self.send(&input)?.to_vec();
         Ok(())
+    }
+
+    /// Asks the first process to end, as `kill` from outside its container would.
+    pub(in crate::linux::tracer) fn terminate(&mut self) -> Result<(), Halt> {
+        self.send_signal(self.root, None, nix::libc::SIGTERM, Origin::process(Id(0)))
     }
 
     /// Returns the uptime at which a thread can run.

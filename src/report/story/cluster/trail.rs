@@ -7,7 +7,10 @@
 
 use super::{Placed, Teller, written};
 use crate::{
-    engine::observe::trace::host_notes::{HostActivity, HostNote, UnfinishedCall},
+    engine::{
+        events::operations::Operation,
+        observe::trace::host_notes::{HostActivity, HostNote, UnfinishedCall},
+    },
     report::{
         prelude::*,
         story::{and_list, step::ArrowStyle},
@@ -27,11 +30,14 @@ enum Reach {
 }
 
 impl Teller<'_> {
-    /// Returns `the item 7` or `the value 7`, if a request of the story has written it.
+    /// Returns `the item 7`, `the value 7` or `the id of o7`, if a request of the story has written it.
     pub(super) fn name_of_value(&self, value: i64) -> Option<String> {
-        let mut writes = self.requests.iter().filter_map(|call| written(call));
-        let (key, _) = writes.find(|(_, own)| *own == value)?;
-        Some(format!("the {} {value}", if key.is_some() { "value" } else { "item" }))
+        let call = self.requests.iter().find(|it| written(it).is_some_and(|own| own.1 == value))?;
+        Some(match call.operation {
+            Operation::Own { .. } => format!("the id of {}", call.op),
+            Operation::Append { .. } => format!("the item {value}"),
+            _ => format!("the value {value}"),
+        })
     }
 
     pub(super) fn trail_steps(&self) -> Vec<Placed> {

@@ -7,7 +7,7 @@
 
 use super::{ATTEMPTS, ClusterShrinker};
 use crate::{
-    checkers::services::cluster::RECOVERS,
+    checkers::services::cluster::{self, RECOVERS},
     engine::faults::CrashPoint,
     scenario::model::Event,
     search::{
@@ -86,10 +86,20 @@ impl ClusterShrinker<'_> {
         self.try_repair_at(high);
     }
 
-    /// A liveness property keeps the original's time to recover.
+    /// Returns whether the failure could be mere lack of time. That holds for a liveness property, and
+    /// for a user's property that is violated in the final check, which would otherwise meet young work.
+    fn needs_quiet_tail(&self) -> bool {
+        let property = self.target.property.as_str();
+        let is_of_values = cluster::ENTRY.properties.iter().any(|info| info.name == property);
+        let citations = self.witness().map_or(&[][..], |witness| &witness.citations);
+        let is_final = citations.iter().any(|it| Time::ZERO + self.best.run_for <= it.at);
+        is_liveness_failure(self.original, self.target)
+            || property == RECOVERS
+            || is_final && !is_of_values
+    }
+
     fn try_repair_at(&mut self, repair: Duration) -> bool {
-        let keeps_tail =
-            is_liveness_failure(self.original, self.target) || self.target.property == RECOVERS;
+        let keeps_tail = self.needs_quiet_tail();
         let run = &self.seen.run;
         let injections: Vec<_> =
             (0..self.best.faults.len()).map(|it| injected_at(run, it)).collect();
