@@ -1,4 +1,4 @@
-//! Every list of patterns has the groups of the catalogue, in its order.
+//! Every list of patterns has the order of the catalogue, and all but the book's have its groups.
 //!
 //! ```text
 //!   GROUPS ──▶ the registry · list · list protocols · README.md · SUMMARY.md · the course overview
@@ -14,29 +14,37 @@ use splitbrain::{
 };
 use std::process::Command;
 
+/// The protocols whose chapters are in the book's guide, in the order in which it teaches them.
+const GUIDE_PROTOCOLS: [&str; 5] =
+    ["TwoPhaseCommit", "SagaOrchestration", "SagaChoreography", "Quorum", "Wal"];
+
+/// Returns the names without the relay, which is a toy and has no chapter.
+fn with_chapters(names: &[&'static str]) -> Vec<&'static str> {
+    names.iter().copied().filter(|name| *name != "Relay").collect()
+}
+
+fn chapter(protocol: &str) -> String {
+    format!("protocols/{protocol}.md")
+}
+
 /// Asserts that `text` lists every protocol category in order, each followed by the names of its
 /// protocols.
 fn assert_grouped(text: &str, format_name: fn(&str) -> String) {
-    assert_in_order(text, GROUPS.iter().map(|group| (group.title, group.protocols)), format_name);
+    let mut expected = Vec::new();
+    for group in GROUPS {
+        expected.push(group.title.to_owned());
+        expected.extend(with_chapters(group.protocols).into_iter().map(format_name));
+    }
+    assert_in_order(text, &expected);
 }
 
-/// Asserts that `text` contains each group's title and then its protocol names, in order, ignoring
-/// case and underscores.
-fn assert_in_order<'a>(
-    text: &str,
-    groups: impl Iterator<Item = (&'a str, &'a [&'a str])>,
-    format_name: fn(&str) -> String,
-) {
+/// Asserts that `text` contains the phrases in order, ignoring case and its own underscores.
+fn assert_in_order(text: &str, phrases: &[String]) {
     let text = text.to_lowercase().replace('_', "");
     let mut rest = text.as_str();
-    for (title, protocols) in groups {
-        // The relay is a toy without a chapter.
-        let names = protocols.iter().filter(|name| **name != "Relay");
-        for wanted in [title.to_owned()].into_iter().chain(names.map(|name| format_name(name))) {
-            let found = rest.split_once(&wanted.to_lowercase());
-            rest =
-                found.unwrap_or_else(|| panic!("{wanted} is missing or out of order:\n{text}")).1;
-        }
+    for phrase in phrases {
+        let found = rest.split_once(&phrase.to_lowercase());
+        rest = found.unwrap_or_else(|| panic!("{phrase} is missing or out of order:\n{text}")).1;
     }
 }
 
@@ -57,15 +65,19 @@ fn external_protocols_are_listed_last_in_their_given_order() {
 }
 
 #[test]
-fn the_readme_and_the_book_summary_list_protocols_in_catalogue_order() {
-    let mark = |name: &str| format!("protocols/{name}.md");
-    assert_grouped(&read_file("README.md"), mark);
-    // In the book, other parts separate the reader's own system from the patterns, so it has no letter.
-    let (own, patterns) = GROUPS.split_last().expect("there are groups");
-    let (_, title) = own.title.split_once(". ").expect("a letter precedes the title");
-    let patterns = patterns.iter().map(|group| (group.title, group.protocols));
-    let groups = patterns.chain([(title, own.protocols)]);
-    assert_in_order(&read_file("book/src/SUMMARY.md"), groups, mark);
+fn the_readme_lists_protocols_in_catalogue_order() {
+    assert_grouped(&read_file("README.md"), chapter);
+}
+
+#[test]
+fn the_book_has_the_core_protocols_in_its_guide_and_the_others_in_catalogue_order() {
+    let others = GROUPS.iter().flat_map(|group| with_chapters(group.protocols));
+    let mut expected = vec!["\n# Guide\n".to_owned()];
+    expected.extend(GUIDE_PROTOCOLS.map(chapter));
+    expected.push("\n# Further systems\n".to_owned());
+    expected.extend(others.filter(|name| !GUIDE_PROTOCOLS.contains(name)).map(chapter));
+    expected.push("\n# Reference\n".to_owned());
+    assert_in_order(&read_file("book/src/SUMMARY.md"), &expected);
 }
 
 #[test]
