@@ -9,6 +9,21 @@
 //! A repetition is a run of the handler for the same input. Its event has another id, but the same
 //! intent. A [`Forecast`] finds the second half of a pair when the first takes place, and is made
 //! again before each action while a branch is undecided. None of this affects the run.
+//!
+//! Each row of a loop, identified by its first column, is a pair of its own. A failed `Publish`
+//! always leaves its event owed. A condition on the result of the write itself, such as `$rows =
+//! 1`, is decided at the commit. A timer's later tick repairs a pair if it sends the same event and
+//! then writes.
+//!
+//! A handler may succeed without its write on purpose: after the write was refused for another
+//! reason than `bad_field`, after an `on_failure` that sets a field or has an effect, or if the
+//! failed write follows an earlier commit.
+//!
+//! The verdict on a missing half is unknown if the handler stopped before it had the data for a
+//! condition or a loop, or still ran at the end. It is also unknown if a handler that succeeds
+//! without its write has made another commit or answers with the result of a read or a call, or if
+//! the failure that it ignores came before the write or was a refusal that rolled back earlier
+//! writes.
 
 mod failures;
 mod idempotent;
