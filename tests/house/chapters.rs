@@ -74,6 +74,15 @@ fn the_guarantees_of_every_chapter_link_to_their_exceptions_in_the_reference() {
 }
 
 #[test]
+fn a_chapter_with_a_lesson_opens_with_a_command() {
+    for (name, text) in chapters() {
+        if let Some((opening, _)) = text.split_once("\n## Lesson\n") {
+            assert!(opening.contains("```sh\nsplitbrain run "), "{name} opens without a command");
+        }
+    }
+}
+
+#[test]
 fn headings_exclude_subsections_and_code_blocks() {
     let text = "# Title\n## First\n### Inner\n```sh\n# comment\n## comment\n```\n## Second\n";
     assert_eq!(headings(text, "# "), ["Title"]);
