@@ -54,6 +54,8 @@ const ARIES: &str = "Mohan and others 1992, ARIES";
 
 const MISPLACED_WRITE: &str = "a write was logged at a position that does not continue the log \
     (see recovery.prefix), so it is open whether a recovery has kept it";
+const AMBIGUOUS_RESPONSE: &str = "a recovery has lost a write that a former primary had logged \
+    too, and it is open which of the two nodes answered the client";
 
 /// The check's registry entry.
 pub(crate) const ENTRY: CheckEntry = CheckEntry {
@@ -123,8 +125,8 @@ struct Recovery {
     /// The first violation of each property.
     violations: [Option<Witness>; 5],
     exercised: [u64; 5],
-    /// Whether a recovery may have lost a write of each property.
-    is_undecided: [bool; 5],
+    /// Why it is open whether a recovery has lost a write of each property.
+    doubts: [Option<&'static str>; 5],
 }
 
 /// The state that a node reported after a recovery.
@@ -146,7 +148,7 @@ impl Checker for Recovery {
         self.refused.iter_mut().for_each(|refused| *refused = None);
         self.synced_lsn.iter_mut().for_each(|last_lsn| *last_lsn = 0);
         (self.violations, self.exercised) = (Default::default(), [0; 5]);
-        self.is_undecided = [false; 5];
+        self.doubts = [None; 5];
     }
 
     fn on_signal(&mut self, signal: &Signal) {
@@ -209,9 +211,11 @@ impl Checker for Recovery {
             check_result(name, violation.clone(), exercised, pluralize(exercised, one, many))
         });
         let mut results: Vec<CheckResult> = results.collect();
-        for (result, is_undecided) in results.iter_mut().zip(self.is_undecided) {
-            if is_undecided && !matches!(result.verdict, Verdict::Violated(_)) {
-                result.verdict = Verdict::Unknown(MISPLACED_WRITE.to_owned());
+        for (result, doubt) in results.iter_mut().zip(self.doubts) {
+            if let Some(reason) = doubt
+                && !matches!(result.verdict, Verdict::Violated(_))
+            {
+                result.verdict = Verdict::Unknown(reason.to_owned());
             }
         }
         results
@@ -268,7 +272,7 @@ impl Checker for Recovery {
     }
 
     fn may_be_undecided(&self) -> bool {
-        self.is_undecided.contains(&true)
+        self.doubts.iter().any(Option::is_some)
     }
 }
 
@@ -296,7 +300,7 @@ impl Recovery {
             synced_lsn: ByNode::default(),
             violations: Default::default(),
             exercised: [0; 5],
-            is_undecided: [false; 5],
+            doubts: [None; 5],
         }
     }
 
@@ -338,8 +342,12 @@ impl Recovery {
                 if let Some(lost) = self.log.earliest(&recovered.lost, observed_at) {
                     self.record_loss(property, lost);
                 }
-                self.is_undecided[property_slot(property)] |=
-                    self.log.earliest(&recovered.undecided, observed_at).is_some();
+                if self.log.earliest(&recovered.undecided, observed_at).is_some() {
+                    self.doubts[property_slot(property)] = Some(MISPLACED_WRITE);
+                }
+                if recovered.lost.iter().any(|id| self.is_ambiguous(property, *id)) {
+                    self.doubts[property_slot(property)] = Some(AMBIGUOUS_RESPONSE);
+                }
             }
         }
         let signal = *signal;
@@ -352,9 +360,20 @@ impl Recovery {
     /// exempt, since it may still be logged.
     fn on_late_observation(&mut self, property: &str, id: WriteId, observed: &Signal) {
         let write = self.log.write(id).filter(|write| write.logged.is_some());
-        if let Some((LossCause::OwnRecovery, _)) = write.and_then(|write| write.lost) {
+        let Some((LossCause::OwnRecovery, _)) = write.and_then(|write| write.lost) else { return };
+        if self.is_ambiguous(property, id) {
+            self.doubts[property_slot(property)] = Some(AMBIGUOUS_RESPONSE);
+        } else {
             self.record_observed_loss(property, id, *observed);
         }
+    }
+
+    /// Returns whether the only observation of the write may stem from a former primary.
+    fn is_ambiguous(&self, property: &str, id: WriteId) -> bool {
+        self.log.write(id).is_some_and(|write| match property {
+            READ => write.read.is_some() && write.is_read_ambiguous,
+            _ => write.acked.is_some() && write.is_ack_ambiguous,
+        })
     }
 
     fn record_loss(&mut self, property: &str, id: WriteId) {
@@ -500,11 +519,11 @@ impl Recovery {
 type ObservedAt = fn(&WriteStatus) -> Option<Signal>;
 
 fn acked_at(write: &WriteStatus) -> Option<Signal> {
-    write.acked
+    write.acked.filter(|_| !write.is_ack_ambiguous)
 }
 
 fn read_at(write: &WriteStatus) -> Option<Signal> {
-    write.read
+    write.read.filter(|_| !write.is_read_ambiguous)
 }
 
 /// Describes the first difference between the recovered state and the log's latest values.

@@ -33,7 +33,7 @@ use super::{
 use crate::{
     base::{
         order::Order as _,
-        table::{DenseMap, StableHashMap},
+        table::{DenseMap, Set, StableHashMap},
     },
     checkers::prelude::*,
 };
@@ -112,6 +112,12 @@ pub(crate) struct WriteStatus {
     is_ack_stale: bool,
     /// The same for `read`.
     is_read_stale: bool,
+    /// Whether a former primary has a copy of the write that a takeover has lost.
+    has_former_copy: bool,
+    /// Whether `acked` may be the late response of that primary.
+    pub(crate) is_ack_ambiguous: bool,
+    /// The same for `read`.
+    pub(crate) is_read_ambiguous: bool,
 }
 
 /// One node's applied and synced LSNs in the authoritative log.
@@ -137,6 +143,8 @@ pub(crate) struct AuthoritativeLog {
     primary: Option<NodeId>,
     nodes: ByNode<NodeProgress>,
     pending: DenseMap<OpId, Operation>,
+    /// The pending operations that a former primary may have answered.
+    pending_at_takeover: Set<OpId>,
     /// The status of each write. A hash map, since keys arrive unordered and a sorted table is
     /// slow.
     writes: StableHashMap<WriteId, WriteStatus>,
@@ -153,6 +161,7 @@ impl AuthoritativeLog {
         self.primary = None;
         self.nodes.iter_mut().for_each(|progress| *progress = NodeProgress::default());
         self.pending.clear();
+        self.pending_at_takeover.clear();
         self.writes.clear();
         self.node_logs = NodeLogs::default();
     }
@@ -241,6 +250,7 @@ impl AuthoritativeLog {
         if *self.primary.get_or_insert(node) != node {
             if !known && write.logged.is_none() {
                 write.lost = Some((LossCause::DeposedPrimary, *signal));
+                write.has_former_copy = true;
                 if write.acked.is_some() {
                     return LogEvent::LoggedByDeposed((key, value));
                 }
@@ -306,6 +316,9 @@ impl AuthoritativeLog {
             Some(other) if other != node && length > 0 => LossCause::Takeover,
             _ => LossCause::OwnRecovery,
         };
+        if cause == LossCause::Takeover {
+            self.pending_at_takeover = self.pending.keys().copied().collect();
+        }
         self.primary = Some(node).filter(|_| length > 0);
         let NodeProgress { synced, applied, .. } = *self.nodes.of(node);
         for progress in self.nodes.iter_mut() {
@@ -361,6 +374,7 @@ impl AuthoritativeLog {
     }
 
     fn on_end(&mut self, op: OpId, outcome: OpOutcome, signal: &Signal) -> LogEvent {
+        let spans_takeover = self.pending_at_takeover.remove(&op);
         let (Some(operation), OpOutcome::Ok(answer)) = (self.pending.remove(&op), outcome) else {
             return LogEvent::Irrelevant;
         };
@@ -379,12 +393,15 @@ impl AuthoritativeLog {
             self.unlogged.push(id);
         }
         write.was_acked |= matches!(event, LogEvent::Acknowledged(_));
-        let (first, is_stale) = match event {
-            LogEvent::Acknowledged(_) => (&mut write.acked, &mut write.is_ack_stale),
-            _ => (&mut write.read, &mut write.is_read_stale),
+        let may_be_from_former_primary = spans_takeover && write.has_former_copy;
+        let (first, is_stale, is_ambiguous) = match event {
+            LogEvent::Acknowledged(_) => {
+                (&mut write.acked, &mut write.is_ack_stale, &mut write.is_ack_ambiguous)
+            }
+            _ => (&mut write.read, &mut write.is_read_stale, &mut write.is_read_ambiguous),
         };
-        if std::mem::take(is_stale) || first.is_none() {
-            *first = Some(*signal);
+        if std::mem::take(is_stale) || first.is_none() || *is_ambiguous {
+            (*first, *is_ambiguous) = (Some(*signal), may_be_from_former_primary);
         }
         event
     }
@@ -472,6 +489,7 @@ impl AuthoritativeLog {
         }
         fold.word(self.pending.len() as u64);
         self.pending.keys().for_each(|op| fold.word(u64::from(op.0)));
+        self.pending_at_takeover.iter().for_each(|op| fold.word(u64::from(op.0)));
         let mut writes: Vec<_> = self.writes.entries().iter().collect();
         writes.order_by_key(|(id, _)| *id);
         for ((key, value), write) in writes {
@@ -479,8 +497,9 @@ impl AuthoritativeLog {
             let lsn = write.logged.map_or(0, |(lsn, _)| lsn);
             fold.words([u64::from(*key), value.cast_unsigned(), lsn, lost]);
             fold.words([write.acked.is_some(), write.read.is_some()].map(u64::from));
-            if write.is_ack_stale || write.is_read_stale {
+            if write.has_former_copy {
                 fold.words([write.is_ack_stale, write.is_read_stale].map(u64::from));
+                fold.words([write.is_ack_ambiguous, write.is_read_ambiguous].map(u64::from));
             }
             if let Some((author, lsn)) = write.misplaced_entry() {
                 fold.words([u64::from(author.0), lsn]);
@@ -499,6 +518,7 @@ impl WriteStatus {
     fn lose(&mut self, cause: LossCause, recovery: &Signal) {
         self.lost = Some((cause, *recovery));
         if cause == LossCause::Takeover && self.logged.is_some() {
+            self.has_former_copy = true;
             (self.is_ack_stale, self.is_read_stale) = (self.acked.is_some(), self.read.is_some());
         }
     }

@@ -148,6 +148,23 @@ fn a_write_that_a_takeover_lost_is_not_confused_with_a_later_equal_one() {
 }
 
 #[test]
+fn a_response_that_a_former_primary_may_have_sent_is_undecided() {
+    let takeover = [write(1, 7), logged(P1, 1, 7), recovered(P2, 0)];
+    let loss = [crash(P2), boot(P2), recovered(P2, 0)];
+    let retry = logged(P2, 1, 7);
+    for trace in [
+        [&takeover[..], &[retry, ack(1)], &loss].concat(),
+        [&takeover[..], &[ack(1), retry], &loss].concat(),
+        [&takeover[..], &[retry], &loss, &[ack(1)]].concat(),
+    ] {
+        CheckCase::of("Recovery").expect_verdict(ACKNOWLEDGED, &to_signals(&trace), "unknown");
+    }
+    let only_on_the_new_primary =
+        [write(2, 8), logged(P1, 1, 8), write(1, 7), recovered(P2, 0), retry, ack(1)];
+    illegal(ACKNOWLEDGED, &[&only_on_the_new_primary[..], &loss].concat());
+}
+
+#[test]
 fn a_misplaced_write_is_undecided_until_a_recovery_ends_before_it() {
     let check = CheckCase::of("Recovery");
     let beyond_a_gap = [write(1, 7), logged(P1, 2, 7), ack(1), boot(P1), recovered(P1, 2)];
