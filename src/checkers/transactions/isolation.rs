@@ -89,6 +89,8 @@ struct TxnLog {
     /// Each node's first decision per transaction, with its sequence number.
     decided: Table<(TxnId, NodeId), (Decision, usize)>,
     committed: Table<TxnId, ()>,
+    /// The first transaction that a node committed after it had aborted it.
+    revived: Option<TxnId>,
     invoked: Table<TxnId, Signal>,
     acked: Table<TxnId, Signal>,
     reads: Vec<reads::TxnRead>,
@@ -114,13 +116,14 @@ struct StagedWrite {
 
 impl Checker for Isolation {
     fn reset(&mut self) {
-        let TxnLog { writes, decided, committed, invoked: operation, acked: done, reads, decoder } =
+        let TxnLog { writes, decided, committed, revived, invoked, acked, reads, decoder } =
             &mut self.txn_log;
         writes.clear();
         decided.clear();
         committed.clear();
-        operation.clear();
-        done.clear();
+        *revived = None;
+        invoked.clear();
+        acked.clear();
         reads.clear();
         *decoder = FactDecoder::default();
     }
@@ -142,9 +145,12 @@ impl Checker for Isolation {
             }
             SignalKind::Stated(node, Fact::Decided(txn, decision)) => {
                 let index = txn_log.decided.len();
-                txn_log.decided.or_insert_with((txn, node), || (decision, index));
+                let (first, _) = *txn_log.decided.or_insert_with((txn, node), || (decision, index));
                 if decision == Decision::Commit {
                     txn_log.committed.insert(txn, ());
+                    if first == Decision::Abort {
+                        txn_log.revived.get_or_insert(txn);
+                    }
                 }
             }
             SignalKind::Invoked(op, ..) => {
@@ -168,33 +174,32 @@ impl Checker for Isolation {
         let overwrites: u64 = keys.iter().map(KeyHistory::exercised).sum();
         let reads = self.txn_log.contended_reads(&keys, level);
         let exercised = overwrites + reads;
+        let inconclusive = |reason| {
+            vec![CheckResult::new(ISOLATION, Verdict::Unknown(reason), exercised, String::new())]
+        };
+        if let Some(txn) = self.txn_log.revived {
+            return inconclusive(format!(
+                "a node committed {txn} after it had aborted it, so it is open which of its writes \
+                 are applied; see atomic_commit.stability"
+            ));
+        }
         let log = self.txn_log.to_history(&keys);
         let violation = match isolation::check_isolation(&log, level).ruling {
             IsolationVerdict::Violated(anomaly) => {
                 Some((anomaly.name, self.txn_log.witness(&keys, &anomaly)))
             }
             IsolationVerdict::Holds | IsolationVerdict::NotExercised => None,
-            IsolationVerdict::Unknown(why) => {
-                let verdict = Verdict::Unknown(why);
-                let note = String::new();
-                return vec![CheckResult::new(ISOLATION, verdict, exercised, note)];
-            }
+            IsolationVerdict::Unknown(why) => return inconclusive(why),
         };
         let violation = violation.or_else(|| self.txn_log.read_cycle(&keys, level));
         if violation.is_none()
             && reads > 0
             && let Some(txn) = self.txn_log.partial_commit()
         {
-            let reason = format!(
+            return inconclusive(format!(
                 "{txn} is applied only in part, so no read has a place in its order; see \
                  atomic_commit.agreement"
-            );
-            return vec![CheckResult::new(
-                ISOLATION,
-                Verdict::Unknown(reason),
-                exercised,
-                String::new(),
-            )];
+            ));
         }
         let mut note = String::with_capacity(NOTE_BYTES);
         note += &pluralize(overwrites, "write", "writes");
@@ -320,8 +325,7 @@ impl TxnLog {
                     new_value: write.after,
                 });
             }
-            let name = format!("key {}", key.key);
-            chains.push(ChangeHistory { name, initial: key.initial, changes });
+            chains.push(ChangeHistory { key: key.key, initial: key.initial, changes });
         }
         indices.return_to_pool();
         isolation::build_log(&all, &chains)
@@ -426,6 +430,15 @@ mod tests {
             [stages(P1, 1, 0, 100, 95), stages(P2, 1, 1, 100, 105), commit(P1, 1), abort(P2, 1)];
         let trace = [&halves[..], &saw(2, 0, Some(1)), &saw(2, 1, None), &[ack(2)]].concat();
         CheckCase::of("Isolation").expect_verdict(ISOLATION, &to_signals(&trace), "unknown");
+    }
+
+    #[test]
+    fn a_read_from_a_transaction_that_was_aborted_and_then_committed_is_inconclusive() {
+        let attempt = stages(P1, 1, 0, 100, 93);
+        let reader = [stages(P1, 2, 0, 93, 83), commit(P1, 2)];
+        let trace = [&[attempt, abort(P1, 1), attempt, commit(P1, 1)][..], &reader].concat();
+        CheckCase::of("Isolation").expect_verdict(ISOLATION, &to_signals(&trace), "unknown");
+        illegal(ISOLATION, &[&[attempt, abort(P1, 1)][..], &reader].concat());
     }
 
     #[test]

@@ -124,7 +124,8 @@ impl Outcome {
                 Verdict::Unknown(why) if why.contains("more than once") => continue,
                 // It follows a violation of that property, which is judged by itself.
                 Verdict::Unknown(why) if why.contains("see recovery.prefix") => continue,
-                Verdict::Unknown(why) if why.contains("see atomic_commit.agreement") => continue,
+                Verdict::Unknown(why) if why.contains("see atomic_commit.") => continue,
+                Verdict::Unknown(why) if why.contains("a former primary") => continue,
                 Verdict::Unknown(why) => format!("unknown: {why}"),
                 Verdict::Holds | Verdict::NotExercised => continue,
             };

@@ -17,6 +17,7 @@ use crate::{
     base::order::Order as _,
     checkers::{history::calls::EventPosition, prelude::*},
 };
+use std::fmt::Write as _;
 
 /// A transaction that changed values.
 #[derive(Clone, Copy, Debug)]
@@ -41,8 +42,7 @@ pub(crate) struct ValueChange {
 /// All changes to one object.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangeHistory {
-    /// The object's name in proofs.
-    pub(crate) name: String,
+    pub(crate) key: u32,
     /// The initial value.
     pub(crate) initial: i64,
     /// Committed changes in version order, followed by the uncommitted ones.
@@ -59,6 +59,7 @@ pub(crate) fn build_log(
     log.objects.reserve(chains.len());
     log.versions.reserve(chains.iter().map(|chain| chain.changes.len()).sum());
     let mut accesses: Vec<List<Access>> = vec![List::new(); transactions.len()];
+    let mut name = String::new();
     for chain in chains {
         let object = log.objects.len() as u32;
         let first = log.versions.len() as u32;
@@ -91,7 +92,9 @@ pub(crate) fn build_log(
             }
             own.push(Access::Write(first + index));
         }
-        let key = log.names.value(&chain.name);
+        name.clear();
+        _ = write!(name, "key {}", chain.key);
+        let key = log.names.value(&name);
         let longest = (first..first + committed_count).collect();
         log.objects.push(Object { key, longest, reader: NONE });
     }
