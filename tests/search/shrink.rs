@@ -59,6 +59,22 @@ fn swarm_without_step(step: &str) -> Plan {
     plan(&read_file(SWARM).replace("swarm: PerSeed,", &fields))
 }
 
+/// Omits a step in `SWARM`, or in a scenario with the settings or the rare fault that the step needs.
+fn plan_that_needs(step: &str) -> Plan {
+    let name = match step {
+        "KnowWork" => "a_crash_erases_read_locks_repaired",
+        "ReportHeuristic" => "a_guess_goes_unreported_repaired",
+        "NewEpoch" => "swarm_numbers",
+        _ => return swarm_without_step(step),
+    };
+    let text = read_file(&format!("scenarios/two_phase_commit/{name}.ron"));
+    plan(&text.replacen(
+        "Scenario(",
+        &format!("Scenario(weather: Measured, ablate: [\"{step}\"],"),
+        1,
+    ))
+}
+
 /// Returns the first `count` seeds that violate `property`, each with its failure's fingerprint.
 fn failures(plan: &Plan, property: &str, count: usize) -> Vec<(Seed, Fingerprint)> {
     let mut runner = plan.runner();
@@ -119,7 +135,7 @@ fn smaller_drafts(draft: &Draft) -> Vec<Draft> {
 #[ignore = "slow"]
 fn the_failure_of_every_omitted_step_shrinks_to_a_small_minimal_scenario() {
     for step in Step::ALL {
-        let plan = swarm_without_step(step.name);
+        let plan = plan_that_needs(step.name);
         let (seed, target) = failures(&plan, step.guards, 1).pop().expect(step.name);
         let shrunk = shrink_failure(&plan, seed, &target);
         let size = shrunk.draft.size();

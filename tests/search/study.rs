@@ -183,7 +183,7 @@ fn study_output_does_not_depend_on_the_thread_count() {
         };
         let one = with("1");
         let names: Vec<&str> = one.1.keys().map(String::as_str).collect();
-        assert_eq!(names, ["README.md", "chart-2.svg", "chart.svg", "table.csv"]);
+        assert_eq!(names, ["README.md", "chart-2.svg", "chart.svg", "scenario.ron", "table.csv"]);
         assert_eq!(with("2"), one, "{more:?}");
         assert_eq!(with("7"), one, "{more:?}");
         if more == ["--csv"] {

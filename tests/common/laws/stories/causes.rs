@@ -91,7 +91,9 @@ fn is_shown(failure: &Failure<'_>, cause: &Value) -> bool {
     let change = text(&cause["change"]);
     if cause["kind"] == "restored" {
         let mut skips = story.iter().filter_map(|it| it.split_once("skipped the step "));
-        return skips.any(|(_, rest)| change.contains(rest.split([' ', ',']).next().unwrap()));
+        let still_omitted: Vec<&str> = text(&cause["sets"][0][1]).split('"').collect();
+        let is_restored = |step| !still_omitted.contains(&step);
+        return skips.any(|(_, rest)| is_restored(rest.split([' ', ',']).next().unwrap()));
     }
     // Several rules are removed together if any one of them suffices for the failure.
     list(&cause["sets"]).iter().any(|set| {
