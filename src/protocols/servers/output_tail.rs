@@ -140,8 +140,8 @@ fn excerpt(lines: &[&OutputLine], from: usize) -> Vec<(Time, String)> {
     lines[start..].iter().take(EXCERPT_LINES).map(|line| (line.at, line.text.clone())).collect()
 }
 
-/// Returns the index of the first recent line with a fatal word. Without one, the first of the last series
-/// of errors counts, if the output ends with an error or with a stack trace.
+/// Returns the index of the first recent line with a fatal word. Without one, the last cause of a Java
+/// exception counts, or else the first of the last series of errors, if the output ends with an error or with a stack trace.
 fn complaint(lines: &[&OutputLine], now: Time) -> Option<usize> {
     let start = lines.partition_point(|line| !line.is_recent(now));
     let kinds: Vec<LineKind> = lines[start..].iter().map(|line| line.kind).collect();
@@ -150,6 +150,10 @@ fn complaint(lines: &[&OutputLine], now: Time) -> Option<usize> {
     }
     if *kinds.last()? == LineKind::Ordinary {
         return None;
+    }
+    let is_cause = |line: &&OutputLine| line.is_complaint() && line.text.starts_with("Caused by: ");
+    if let Some(index) = lines[start..].iter().rposition(is_cause) {
+        return Some(start + index);
     }
     let last_error = kinds.iter().rposition(|kind| *kind == LineKind::Error)?;
     let series = (0..=last_error).rev().take_while(|index| kinds[*index] != LineKind::Ordinary);
@@ -184,6 +188,13 @@ mod tests {
         assert_eq!(reason("2 IOException: torn\n2 \tat Log.read"), "IOException: torn");
         assert_eq!(reason("2 Traceback\n2   raise KeyError(7)\n2 KeyError: 7"), "KeyError: 7");
         assert_eq!(reason("2 [ERROR] bad page\n2 [ERROR] Aborting"), "[ERROR] bad page");
+    }
+
+    #[test]
+    fn the_cause_of_an_exception_is_a_better_reason_than_the_farewell() {
+        let trace = "2 RuntimeException\n2 Caused by: IOException: torn\n2 \tat Log.read";
+        let output = format!("{trace}\n2 INFO audit is off\n2 ERROR Exiting with code 1");
+        assert_eq!(reason(&output), "Caused by: IOException: torn");
     }
 
     #[test]
