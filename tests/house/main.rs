@@ -11,6 +11,7 @@ mod catalogue;
 mod chapters;
 mod diagrams;
 mod documents;
+mod explanations;
 mod gallery;
 mod lessons;
 #[path = "../common/parallel.rs"]
