@@ -433,7 +433,7 @@ impl SweepSession<'_> {
         let threads = ThreadPool { deadline, ..self.threads };
         let is_jsonl = self.environment.format == Format::Jsonl;
         print_header(self.environment, head, followed_by);
-        let progress = Progress::new(self.environment, head, &threads);
+        let progress = Progress::new(self.environment, (&file.plan, head), &threads);
         let mut blocks = 0;
         let mut unknown = UnknownBlocks::default();
         let mut on_block = |block: u64, tally: &SweepStats| {

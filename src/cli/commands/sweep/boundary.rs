@@ -202,7 +202,7 @@ impl Search<'_> {
             known: &head.known,
             catch: &|function| catch_panic(function),
         };
-        let progress = Progress::new(environment, &head, &threads);
+        let progress = Progress::new(environment, (&file.plan, &head), &threads);
         let swept = sweep(&params, &progress, &mut |_, stats| progress.add_block(stats.seeds));
         if swept.ending == SweepStopReason::Interrupted {
             return Err(Code::Interrupted);

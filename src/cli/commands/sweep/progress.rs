@@ -3,14 +3,22 @@
 //! ```text
 //!   a terminal ──▶ a bar        a file ──▶ a line per 10 % of a long sweep, and one after each silence
 //! ```
+//!
+//! A slow sweep also names each new failure at once, so that a cancelled job of CI has not lost it. That
+//! is a sweep of real servers, or one that has already been silent.
 
 use crate::{
-    base::text::plural::plural,
+    base::{
+        table::Set,
+        text::{plural::plural, sanitize::sanitize},
+    },
     cli::{Format, prelude::*, support::unoptimized},
     linux::support::waiting::Deadline,
     search::{
         block::SeedBatchResult,
+        fingerprint::Fingerprint,
         sweep::{JobExecutor, JobFn, WorkerStopReason},
+        sweep_stats::SweepStats,
     },
 };
 use indicatif::{ProgressBar, ProgressDrawTarget};
@@ -25,7 +33,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Progress<'a> {
     environment: &'a Environment<'a>,
     executor: &'a dyn JobExecutor,
-    name: &'a str,
+    head: &'a SweepHeader,
+    has_slow_seeds: bool,
     total: u64,
     /// Unlike jobs, blocks are the same for any number of threads.
     in_blocks: Cell<u64>,
@@ -35,7 +44,7 @@ pub(super) struct Progress<'a> {
 impl<'a> Progress<'a> {
     pub(super) fn new(
         environment: &'a Environment<'a>,
-        head: &'a SweepHeader,
+        (plan, head): (&Plan, &'a SweepHeader),
         executor: &'a dyn JobExecutor,
     ) -> Self {
         let total = head.seeds.count() / head.slice.of;
@@ -46,7 +55,8 @@ impl<'a> Progress<'a> {
         Self {
             environment,
             executor,
-            name: &head.scenario,
+            head,
+            has_slow_seeds: plan.catalog.has_hosts(),
             total,
             in_blocks: Cell::new(0),
             printed_at,
@@ -63,10 +73,26 @@ impl<'a> Progress<'a> {
 
     fn print(&self, done: u64, ending: &str) {
         self.printed_at.set(Deadline::now());
+        self.print_line(&format!("{done} of {}{ending}", plural(self.total, "seed")));
+    }
+
+    fn print_line(&self, text: &str) {
         if !std::io::stderr().is_terminal() {
-            let all = plural(self.total, "seed");
-            self.environment.eprint(&format!("{}: {done} of {all}{ending}\n", self.name));
+            self.environment.eprint(&format!("{}: {text}\n", self.head.scenario));
         }
+    }
+
+    /// Words the unexpected failures of a job that no earlier one has had.
+    fn new_failures(&self, stats: &SweepStats, seen: &mut Set<Fingerprint>) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (fingerprint, failure) in self.head.unexpected(stats) {
+            if seen.insert(fingerprint.clone()) {
+                let (noun, seed) = (self.head.seed_noun(), failure.smallest);
+                let reason = format!("{}: {}", fingerprint.property, failure.sentence);
+                lines.push(sanitize(&format!("{noun} {seed} fails: {reason}")));
+            }
+        }
+        lines
     }
 }
 
@@ -79,14 +105,23 @@ impl JobExecutor for Progress<'_> {
     ) -> WorkerStopReason {
         let bar = ProgressBar::with_draw_target(Some(self.total), ProgressDrawTarget::stderr());
         let mut failing = 0;
+        let mut is_slow = self.has_slow_seeds;
+        let (mut seen, mut untold) = (Set::new(), Vec::new());
         let reason = self.executor.run(jobs, make_worker, &mut |job, result| {
             bar.inc(result.tally.seeds);
             failing += result.tally.failing;
+            untold.extend(self.new_failures(&result.tally, &mut seen));
             let flow = fold(job, result);
-            if SILENCE_MAX <= self.printed_at.get().elapsed()
-                && self.environment.format == Format::Human
-            {
+            if self.environment.format != Format::Human {
+                return flow;
+            }
+            if SILENCE_MAX <= self.printed_at.get().elapsed() {
                 self.print(bar.position(), &format!(", {failing} failing"));
+                is_slow = true;
+            }
+            // The summary follows the last job at once.
+            if is_slow && flow.is_continue() && job + 1 < jobs {
+                untold.drain(..).for_each(|line| self.print_line(&line));
             }
             flow
         });
