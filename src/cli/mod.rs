@@ -329,7 +329,10 @@ fn execute(
         environment.eprint(&format!("warning: {warning}\n"));
     }
     let notes = server.map(Postgres::cache_notes).unwrap_or_default();
-    for note in launcher.and_then(ProgramLauncher::take_note).into_iter().chain(notes) {
+    let is_human = environment.format == Format::Human;
+    let of_shim = launcher.filter(|_| is_human).and_then(ProgramLauncher::shim_note);
+    let of_program = launcher.and_then(ProgramLauncher::take_note);
+    for note in of_program.into_iter().chain(of_shim).chain(notes) {
         environment.eprint(&format!("note: {note}\n"));
     }
     if let Some((message, failure)) = server.and_then(Postgres::finish) {

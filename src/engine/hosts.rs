@@ -24,11 +24,11 @@ use crate::{
         api::{context::Ctx, host_tracer::HostClocks},
         events::facts::Facts,
         faults::{
-            chaos::Outage,
+            chaos::{ClusterChaos, HostSite},
             injection::{FaultTriggerPoint, MessageFaults, TriggerPhase},
             script::{ChoiceKey, ChoiceKind, ScriptFallback},
         },
-        observe::trace::host_notes::{HostActivity, HostNote},
+        observe::trace::host_notes::{HostActivity, HostEffect, HostEffectKind, HostNote},
         prelude::*,
         sim::{
             effects::{HandlerFlow, UNNAMED_STEP},
@@ -44,6 +44,10 @@ use disk::HostDisk;
 pub(crate) const LATENCIES_CHOICE: &str = "latencies of seed";
 /// The label of the number of file calls that a stall lets pass. A node draws it once for each stall.
 pub(crate) const STALL_CHOICE: &str = "calls before the stall";
+/// The name of a choice of the first node: whether all files are synced when `setup` ends.
+pub(crate) const WRITEBACK_CHOICE: &str = "writeback after setup";
+/// The share of the seeds of chaos that make that choice. The others find the bugs that it hides.
+const WRITEBACK_PERCENT: u64 = 75;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HostEvent {
@@ -59,8 +63,8 @@ pub(crate) enum HostEvent {
     Synced(NodeId),
     /// With the protocol's number for it.
     Alarm(u32),
-    /// A fault of chaos is due. Only the engine handles it.
-    Outage(u16),
+    /// An event of chaos is due. Only the engine handles it.
+    Chaos(u16),
 }
 
 /// An alarm that is set.
@@ -76,7 +80,7 @@ pub(crate) struct HostState {
     alarms: Table<u32, Alarm>,
     clients: Vec<ClientGate>,
     disks: Vec<HostDisk>,
-    pub(super) outages: Vec<Outage>,
+    pub(super) chaos: ClusterChaos,
     /// For each step, the node that has reached it last.
     pub(super) last_at_step: Table<u16, NodeId>,
     /// The servers that are meant to be down: spares, stopped ones and finished jobs.
@@ -142,6 +146,14 @@ impl Core {
         }
     }
 
+    /// Keeps an effect that a trigger can follow, for `shrink`.
+    fn record_host_effect(&mut self, node: NodeId, kind: HostEffectKind, topic: Topic) {
+        if self.observer.trace().is_recording_all() {
+            let effect = HostEffect { at: self.now(), node, kind, topic };
+            self.observer.trace_mut().details_mut().host_effects.push(effect);
+        }
+    }
+
     /// Runs the triggers on both sides of a moment. Returns whether its node is still up.
     fn run_host_triggers(&mut self, site: FaultTriggerPoint, phases: &[TriggerPhase]) -> bool {
         for phase in phases {
@@ -161,7 +173,7 @@ impl<P: Protocol> World<P> {
     #[inline(never)]
     pub(super) fn dispatch_to_hosts(&mut self, event: HostEvent) {
         let event = match event {
-            HostEvent::Outage(index) => return self.core.inject_outage(index),
+            HostEvent::Chaos(number) => return self.core.handle_chaos_event(number),
             HostEvent::Arrived(parcel) => match self.core.admit_parcel(parcel) {
                 Some(event) => event,
                 None => return,
@@ -311,6 +323,7 @@ impl<P: Protocol> Hosts<'_, P> {
         let ends = (node.into(), node.into());
         self.core.cause = self.core.trace_event(TraceKind::Step, ends, step, 0, String::new);
         self.node(node).annotate(describe);
+        self.core.record_host_effect(node, HostEffectKind::Step(step), topic);
         let site = FaultTriggerPoint { topic, ..FaultTriggerPoint::step(node, step) };
         self.core.run_host_triggers(site, &[TriggerPhase::Before, TriggerPhase::After]);
     }
@@ -363,7 +376,21 @@ impl<P: Protocol> Hosts<'_, P> {
 
     /// Starts the faults of chaos, if the scenario has it. Fails with their end if that has passed.
     pub(crate) fn begin_chaos(&mut self) -> Result<(), Time> {
-        self.core.schedule_outages()
+        self.core.begin_cluster_chaos()
+    }
+
+    /// Tells chaos about an effect of a server, at which it may aim a crash.
+    pub(crate) fn reach_site(&mut self, node: NodeId, site: impl FnOnce() -> HostSite) {
+        if !self.core.runtime(node).is_down() {
+            self.core.reach_site(node, site);
+        }
+    }
+
+    /// Returns whether the servers sync all files when `setup` ends, as in most seeds of chaos.
+    pub(crate) fn draws_writeback(&mut self) -> bool {
+        let has_chaos = self.setup().chaos.is_some();
+        let draw = |random| u64::from(has_chaos && below(random, 100) < WRITEBACK_PERCENT);
+        self.core.draw_choice(NodeId(0), WRITEBACK_CHOICE, Topic::NONE, ChoiceKind::Free, draw) != 0
     }
 
     /// Lets the run last at least until this time.

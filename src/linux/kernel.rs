@@ -44,7 +44,7 @@ use rand_chacha::{
 use scheduler::{CallClass, Scheduler, Turn};
 use segments::Segments;
 use sockets::{SocketId, Sockets, choices::Choices};
-use stalls::Mode;
+use stalls::{Mode, has_exact_sleeps};
 use std::time::Duration;
 use timers::{TimerId, Timers};
 
@@ -54,6 +54,10 @@ const CALL_TIME: Duration = Duration::from_micros(1);
 const RESTLESS_CALLS: u64 = 10_000;
 /// Its calls then take about as long as tracing them really does.
 const RESTLESS_CALL_TIME: Duration = Duration::from_micros(50);
+
+/// In most boots of a host, a sleep lasts at least this long, as on a busy machine. Runtimes that poll
+/// with shorter ones would otherwise make a third of all stops.
+const COARSE_SLEEP_MIN: Duration = Duration::from_millis(1);
 
 /// The virtual id of a thread. A process has the id of its first thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,6 +96,7 @@ pub(crate) struct Kernel {
     pub(crate) timers: Timers,
     pub(crate) sockets: Sockets,
     pub(crate) segments: Segments,
+    pub(crate) sleep_min: Duration,
     boot: u32,
     /// For a node that is alone, it does not depend on the seed, so that a shrunk run finds the same bytes.
     random: ChaCha8Rng,
@@ -114,6 +119,7 @@ impl Kernel {
             timers: Timers::default(),
             sockets,
             segments: Segments::default(),
+            sleep_min: Duration::ZERO,
             boot,
             random: ChaCha8Rng::seed_from_u64(boot.into()),
         }
@@ -130,7 +136,9 @@ impl Kernel {
         let key = digest(&(draw, boot, sockets.host.address.octets())).fold.short();
         let random = ChaCha8Rng::seed_from_u64(key ^ salt);
         sockets.choices = Choices(Some(key));
-        Self { clock, sockets, random, ..Self::new(KernelModel::Seeded(draw), boot, History::NONE) }
+        let sleep_min = if has_exact_sleeps(draw) { Duration::ZERO } else { COARSE_SLEEP_MIN };
+        let alone = Self::new(KernelModel::Seeded(draw), boot, History::NONE);
+        Self { clock, sockets, sleep_min, random, ..alone }
     }
 
     /// Starts the random bytes and the time of day again, as version 6 does when the first process

@@ -14,7 +14,8 @@
 //! | `drivers`, `admin`, `lines` | the work of the drivers, and their format |
 //! | `calls`, `transactions` | the requests whose lines have JSON |
 //! | `log_events`, `assertions` | the patterns that turn a program's output into events, and the lines of an SDK |
-//! | `evidence` | where the clients' values have been, for stories |
+//! | `evidence` | where the clients' values have been, for stories and triggers |
+//! | `sites` | the effects at which chaos aims |
 //! | `output_tail`, `log_limit` | a program's last lines, the one that explains its exit, and those that the log keeps |
 //! | `suspects`, `answers` | the refused calls and the failed requests that make a verdict inconclusive |
 //! | `final_check` | the writes and reads with which a run ends |
@@ -42,6 +43,7 @@ mod operator;
 mod output_tail;
 mod processes;
 mod settings;
+mod sites;
 mod suspects;
 mod transactions;
 

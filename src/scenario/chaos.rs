@@ -13,6 +13,7 @@
 //! pass. For the other kinds, the guarantees of the checked properties decide.
 
 mod aim;
+mod clusters;
 mod deadlines;
 mod profile;
 
@@ -36,7 +37,7 @@ use crate::{
         },
         faults::{
             FaultBudget,
-            chaos::{Chaos, FaultKind, OUTAGE_LENGTHS, Profile},
+            chaos::{Chaos, FaultKind},
         },
         network::LinkOrder,
         storage::device::FailedSync,
@@ -75,7 +76,7 @@ crate::settings! {
     /// Random faults that each seed chooses, in addition to `faults`. `--chaos=aimed` adds
     /// `chaos: (mode: Aimed)`, `--chaos` adds `chaos: ()`, and `chaos: None` disables it. Each kind
     /// of fault can be switched on or off; by default the protocol's guarantees decide.
-    #[derive(Clone, Copy, Debug, Default, Deserialize)]
+    #[derive(Clone, Debug, Default, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     #[serde(rename = "Chaos")]
     pub(crate) struct ChaosSettings {
@@ -115,6 +116,9 @@ crate::settings! {
         outage_max: Option<Duration> => Bounds::LONGER_THAN_NOTHING,
         /// The time after which no fault starts; by default the start of the quiet tail.
         until: Option<Duration> => Bounds::LONGER_THAN_NOTHING,
+        /// For real servers, the roles that chaos does not hit, such as a database that you trust.
+        /// A partition can still cut other servers off from them.
+        exempt: Vec<String>,
     }
 }
 
@@ -204,9 +208,11 @@ pub(super) fn install(
     root: &SyntaxNode,
     settings: &ChaosSettings,
     is_built_in: bool,
-) {
+) -> Result<(), Box<Diagnostic>> {
+    clusters::check_exempt_roles(plan, root, settings)?;
     if plan.catalog.has_hosts() {
-        return install_for_hosts(plan, settings);
+        clusters::install(plan, settings);
+        return Ok(());
     }
     let is_aimed = settings.mode == ChaosMode::Aimed;
     let hints = plan.catalog.fault_hints().filter(|_| is_aimed);
@@ -237,46 +243,7 @@ pub(super) fn install(
     let chaos = Chaos::install(&mut setup.rules, &kinds, measured.profile, aim);
     setup.chaos = Some(Arc::new(chaos));
     plan.setup = Arc::new(setup);
-}
-
-/// Adds the chaos of real servers, which has one mode and needs no profiling run.
-fn install_for_hosts(plan: &mut Plan, settings: &ChaosSettings) {
-    let nodes = plan.catalog.nodes.len();
-    let mut kinds = Vec::new();
-    for (kind, ..) in KINDS {
-        let by_default = match kind {
-            FaultKind::Crash
-            | FaultKind::ProcessCrash
-            | FaultKind::Pause
-            | FaultKind::DiskStall => true,
-            FaultKind::Partition => 1 < nodes,
-            _ => false,
-        };
-        if settings.written(kind).unwrap_or(by_default) {
-            kinds.push(kind);
-        }
-    }
-
-    let mut setup = (*plan.setup).clone();
-    let heal_at = setup.heal_at.expect("a run of servers ends with a repair");
-    let until = settings.until.map_or(heal_at, |until| heal_at.min(Time::ZERO + until));
-    let longest = settings.outage_max.unwrap_or(OUTAGE_LENGTHS.1);
-    let profile = Profile {
-        busy_until: until,
-        until,
-        outages: (OUTAGE_LENGTHS.0.min(longest), longest),
-        delay_max: longest,
-        handlers: 0,
-        forces: 0,
-        succeeded: 0,
-        triggers: Vec::new(),
-        roles: Vec::new(),
-        nodes: nodes as u16,
-        endpoints: nodes + usize::from(setup.workload.clients()),
-    };
-    let chaos = Chaos::for_hosts(&mut setup.rules, &kinds, profile);
-    setup.chaos = Some(Arc::new(chaos));
-    plan.setup = Arc::new(setup);
+    Ok(())
 }
 
 /// The shortest quiet tail that chaos adds to a scenario without one.

@@ -171,14 +171,15 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
         Some(mut plan) if loader.errors.is_empty() => {
             super::node_limit::check(&plan, &tree.root).map_err(|error| fail(vec![*error]))?;
             guard::install_near_runs(registry, &mut plan)?;
-            if let Some(settings) = plan.scenario.chaos {
+            if let Some(settings) = plan.scenario.chaos.clone() {
                 if let Some(edited) = settings.edit_rules(edited, &tree.root) {
                     let mut plan = load(registry, name, &edited)?;
                     plan.warnings.extend(chaos::moved_deadlines(&plan.text, &plan.tree.root));
                     return Ok(plan);
                 }
                 let is_built_in = registry.is_built_in(&plan.protocol);
-                chaos::install(&mut plan, &tree.root, &settings, is_built_in);
+                chaos::install(&mut plan, &tree.root, &settings, is_built_in)
+                    .map_err(|error| fail(vec![*error]))?;
             }
             accounting::check_overload(&mut plan, &tree.root)
                 .map_err(|error| fail(vec![*error]))?;
@@ -256,7 +257,7 @@ struct Loader<'a> {
 
 impl Loader<'_> {
     fn plan(&mut self, name: &str, scenario: Option<Scenario>) -> Option<Plan> {
-        if let Some(settings) = scenario.as_ref().and_then(|scenario| scenario.chaos) {
+        if let Some(settings) = scenario.as_ref().and_then(|scenario| scenario.chaos.as_ref()) {
             self.errors.extend(settings.errors(self.text, self.root));
         }
         let protocol = self.protocol();

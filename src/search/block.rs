@@ -233,6 +233,7 @@ impl<'p> Worker<'p> {
         if result.is_err() {
             self.primary = self.plan.runner();
         }
+        stats.record_seed_kind(self.plan, seed, fails);
         if fails {
             stats.failing += 1;
             block.failed.push(seed.0);

@@ -2,10 +2,11 @@
 //!
 //! A pass of a black box says little unless it shows that leaders changed, for example.
 
-use super::sweep_stats::{Occurrences, SweepStats, entry};
+use super::sweep_stats::{KindStats, Occurrences, SweepStats, entry};
 use crate::{
-    base::{table::Table, text::plural::plural},
+    base::{ids::Seed, table::Table, text::plural::plural},
     engine::{events::operations::HistoryEntry, observe::counters::Counters, sim::runner::Catalog},
+    scenario::plan::Plan,
     vocabulary::servers::{is_answered, kind_name},
 };
 
@@ -40,6 +41,22 @@ impl SweepStats {
         for (kind, count) in answers {
             entry(&mut self.answers, kind).record(count);
         }
+    }
+
+    /// Counts a seed under the kind of its faults, if it has the chaos of real servers.
+    pub(super) fn record_seed_kind(&mut self, plan: &Plan, seed: Seed, has_failed: bool) {
+        if let Some(kind) = plan.setup.chaos.as_ref().and_then(|chaos| chaos.kind_of_seed(seed)) {
+            let counts = KindStats { seeds: 1, failing: has_failed.into() };
+            entry(&mut self.seed_kinds, kind.name()).add(counts);
+        }
+    }
+
+    /// Words how many seeds of each kind have failed.
+    pub(super) fn failures_by_kind(&self) -> Vec<String> {
+        let describe = |(kind, KindStats { seeds, failing }): (&String, &KindStats)| {
+            format!("{failing} of {} with {kind} failed", plural(*seeds, "seed"))
+        };
+        self.seed_kinds.iter().map(describe).collect()
     }
 
     /// Returns why the sweep is inconclusive, if no request of some kind was answered.

@@ -227,6 +227,7 @@ impl<'a> SummaryWriter<'a> {
             self.model(model, true);
         }
         self.fault_shares(account, true);
+        self.seed_kinds();
         self.observations();
         self.idle_faults();
         self.determinism();

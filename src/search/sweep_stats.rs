@@ -57,6 +57,8 @@ pub struct SweepStats {
     pub answers: BTreeMap<String, Occurrences>,
     /// The events in the logs of real servers, by name.
     pub log_events: BTreeMap<String, Occurrences>,
+    /// The kinds of seeds that the chaos of real servers has had, by name.
+    pub(crate) seed_kinds: BTreeMap<String, KindStats>,
     /// The failures, by fingerprint. They are serialized as separate lines.
     pub failures: BTreeMap<Fingerprint, FailureSummary>,
 }
@@ -125,6 +127,20 @@ impl Occurrences {
     fn add(&mut self, other: Self) {
         self.seeds += other.seeds;
         self.times += other.times;
+    }
+}
+
+/// The seeds of one kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct KindStats {
+    pub(crate) seeds: u64,
+    pub(crate) failing: u64,
+}
+
+impl KindStats {
+    pub(super) fn add(&mut self, other: Self) {
+        self.seeds += other.seeds;
+        self.failing += other.failing;
     }
 }
 
@@ -253,6 +269,9 @@ impl SweepStats {
         }
         for (event, counts) in other.log_events {
             self.log_events.entry(event).or_default().add(counts);
+        }
+        for (kind, counts) in other.seed_kinds {
+            self.seed_kinds.entry(kind).or_default().add(counts);
         }
         for (fingerprint, failure) in other.failures {
             self.add_failure(fingerprint, failure);

@@ -12,6 +12,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod bounds;
+mod chaos;
 mod events;
 mod faults;
 mod invariants;

@@ -265,6 +265,10 @@ impl ProgramLauncher {
         self.closing().note.take()
     }
 
+    pub(crate) fn shim_note(&self) -> Option<String> {
+        self.closing().remarks.shim_note()
+    }
+
     /// Returns the distinct warnings of all children, in order. Call it after `finish`.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let warnings = self.closing().remarks.warnings();

@@ -9,7 +9,7 @@ use crate::base::{
     table::{Set, Table},
     text::{plural::plural, sanitize::sanitize},
 };
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// A warning names this many files, and counts the others.
 const NAMED_FILES_MAX: usize = 8;
@@ -30,6 +30,8 @@ pub(crate) struct Remarks {
     pub(crate) request_errors: Table<&'static str, Option<String>>,
     /// The paths that may be the executables, scripts and archives of a cluster's programs.
     pub(crate) programs: Set<PathBuf>,
+    /// A version manager's shim that a boot has run.
+    pub(crate) shim: Option<PathBuf>,
     pub(crate) influences: Influences,
 }
 
@@ -41,6 +43,11 @@ pub(crate) struct Influences {
     pub(crate) files: Table<PathBuf, u64>,
     /// Whether the processor has told the program that it has the instruction `rdrand`.
     pub(crate) offers_rdrand: bool,
+}
+
+/// Returns whether a program is the shim of a version manager, such as pyenv.
+pub(crate) fn is_shim(program: &Path) -> bool {
+    program.parent().and_then(Path::file_name).is_some_and(|folder| folder == "shims")
 }
 
 impl Influences {
@@ -69,6 +76,7 @@ impl Remarks {
             self.written_outside.retain(|path| *path < first_dropped);
         }
         self.has_preempted |= other.has_preempted;
+        self.shim = self.shim.take().max(other.shim.clone());
         self.influences.offers_rdrand |= other.influences.offers_rdrand;
         for (path, version) in &other.influences.files {
             self.influences.files.or_insert_with(path.clone(), || *version);
@@ -82,6 +90,14 @@ impl Remarks {
             let known = self.request_errors.or_insert_with(*kind, || error.clone());
             *known = known.take().min(error.clone());
         }
+    }
+
+    pub(crate) fn shim_note(&self) -> Option<String> {
+        Some(sanitize(&format!(
+            "boots run the shim {}, which can triple the cost of a seed: put the folder of the real \
+             program first on the PATH",
+            self.shim.as_ref()?.display()
+        )))
     }
 
     pub(crate) fn warnings(&self) -> Vec<String> {

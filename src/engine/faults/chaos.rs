@@ -10,7 +10,7 @@
 //! kind off leaves the other rules of a seed unchanged.
 //!
 //! Broad chaos (`draw`) and aimed chaos (`aimed`) fill the same slots from different distributions.
-//! Real servers have a mix of their own (`outages`).
+//! Real servers have a mix of their own (`clusters`).
 //!
 //! A scheduler that picks faults during the run was rejected, because its decisions would depend
 //! on all earlier events, and removing one fault would then change the others.
@@ -18,12 +18,16 @@
 //! Limits: clients are never partitioned, and no node stays down forever.
 
 mod aimed;
+mod clusters;
 mod draw;
+mod isolations;
 mod outages;
+mod sites;
 mod slots;
 
 pub(crate) use aimed::{Aim, Site};
-pub(crate) use outages::{OUTAGE_LENGTHS, Outage};
+pub(crate) use clusters::{ClusterChaos, ClusterScope, OUTAGE_LENGTHS};
+pub(crate) use sites::{HostSite, SITE_DELAY};
 pub(crate) use slots::FaultKind;
 
 use super::{FaultRule, state::FaultState};
@@ -46,7 +50,8 @@ pub struct Chaos {
     profile: Profile,
     /// `None` for broad chaos.
     aim: Option<Aim>,
-    is_for_hosts: bool,
+    /// `None` unless the nodes are real servers.
+    cluster: Option<ClusterScope>,
 }
 
 /// The scale of a fault-free run. Counts are rounded to powers of two, so that a small change of
@@ -101,14 +106,16 @@ impl Chaos {
         rules: &mut Vec<FaultRule>,
         kinds: &[FaultKind],
         profile: Profile,
+        scope: ClusterScope,
     ) -> Self {
-        Self { is_for_hosts: true, ..Self::with_slots(rules, outages::slots(kinds), profile) }
+        assert!(!scope.targets.is_empty(), "chaos has a server to hit");
+        Self { cluster: Some(scope), ..Self::with_slots(rules, clusters::slots(kinds), profile) }
     }
 
     fn with_slots(rules: &mut Vec<FaultRule>, slots: Vec<&'static Slot>, profile: Profile) -> Self {
         let first_rule = rules.len();
         rules.extend(slots.iter().map(|slot| draw::placeholder(slot, &profile)));
-        Self { first_rule, slots, profile, aim: None, is_for_hosts: false }
+        Self { first_rule, slots, profile, aim: None, cluster: None }
     }
 
     /// Returns the fault kind of a rule, or `None` if the scenario wrote the rule itself.
@@ -135,8 +142,8 @@ impl Chaos {
     /// Replaces the chaos rules with those of a seed. Returns the most injections of each.
     pub(crate) fn draw_rules(&self, rules: &mut [FaultRule], draws: &Draws) -> Vec<u64> {
         let draw = |(rule, slot): (&mut FaultRule, &&Slot)| {
-            if self.is_for_hosts {
-                rule.when = outages::condition(slot, draws);
+            if let Some(scope) = &self.cluster {
+                rule.when = clusters::condition(slot, scope, draws);
                 return u64::MAX;
             }
             let aimed = |aim| AimedDraw::new(aim, &self.profile, slot, draws).rule();

@@ -117,8 +117,8 @@ impl<P: Protocol> Hosts<'_, P> {
         tree
     }
 
-    /// Performs a file call. A sync has its result at once, but its caller must wait for `Synced`.
-    pub(crate) fn call_disk(&mut self, node: NodeId, call: &FileCall) -> CallResult {
+    /// Makes the changes of a file call, and queues its syncs.
+    fn begin_call(&mut self, node: NodeId, call: &FileCall) -> CallResult {
         let mut ctx = self.node(node);
         let result = call.perform(&ctx.disk());
         for effect in ctx.end_session_with_calls() {
@@ -129,6 +129,12 @@ impl<P: Protocol> Hosts<'_, P> {
                 _ => _ = self.core.perform_call(node, effect),
             }
         }
+        result
+    }
+
+    /// Performs a file call. A sync has its result at once, but its caller must wait for `Synced`.
+    pub(crate) fn call_disk(&mut self, node: NodeId, call: &FileCall) -> CallResult {
+        let result = self.begin_call(node, call);
         // The thread goes on after the call, so no later kill falls within it.
         self.core.storage(node).disk_mut().finish_write();
 
@@ -139,6 +145,20 @@ impl<P: Protocol> Hosts<'_, P> {
             self.core.start_queued_sync(node);
         }
         result
+    }
+
+    /// Syncs all files of a node, as Linux does by itself after a while. No thread waits for that, so
+    /// it leaves a faulty disk alone, whose errors the program must get.
+    pub(crate) fn write_back(&mut self, node: NodeId) {
+        let now = self.now();
+        if self.core.runtime(node).is_down()
+            || self.core.storage(node).has_active_fault(now)
+            || self.has_disk_fault(node)
+        {
+            return;
+        }
+        _ = self.begin_call(node, &FileCall::SyncAll);
+        self.core.start_queued_sync(node);
     }
 
     /// Returns the end of the stall, if a node's disk holds its next file call.

@@ -12,6 +12,7 @@ use super::{HostEvent, Hosts};
 use crate::engine::{
     faults::injection::{FaultTriggerPoint, MessageFaults, TriggerPhase},
     network::PartitionMode,
+    observe::trace::host_notes::HostEffectKind,
     prelude::*,
     sim::effects::HandlerFlow,
 };
@@ -29,9 +30,9 @@ pub(crate) struct Parcel {
 
 impl<P: Protocol> Hosts<'_, P> {
     /// Sends a segment with so many bytes. It then either arrives or is lost, exactly once: TCP discards
-    /// the copies that a link makes.
-    pub(crate) fn send(&mut self, parcel: Parcel, length: usize) {
-        self.core.send_parcel(parcel, length);
+    /// the copies that a link makes. `topic` is the request that it carries, for triggers.
+    pub(crate) fn send(&mut self, parcel: Parcel, length: usize, topic: Topic) {
+        self.core.send_parcel(parcel, length, topic);
     }
 
     /// Returns whether a partition blocks the answer to a segment, and counts that as its effect.
@@ -52,7 +53,7 @@ impl Core {
         self.as_node(parcel.from).zip(self.as_node(parcel.to))
     }
 
-    fn send_parcel(&mut self, parcel: Parcel, length: usize) {
+    fn send_parcel(&mut self, parcel: Parcel, length: usize, topic: Topic) {
         let Parcel { from, to, label, .. } = parcel;
         let now = self.now();
         let link = u64::from(from.0) << 32 | u64::from(to.0) << 16 | u64::from(label);
@@ -64,8 +65,11 @@ impl Core {
             label,
             node,
             peer: Some(peer),
-            topic: Topic::NONE,
+            topic,
         });
+        if let Some((node, to)) = self.nodes_of(parcel).filter(|_| 0 < length) {
+            self.record_host_effect(node, HostEffectKind::Send { label, to }, topic);
+        }
         if let Some(site) = site {
             let role = self.role(site.node);
             self.observer.counters_mut().message(role, label).sent += 1;

@@ -237,11 +237,15 @@ impl Catalog {
     /// Lists the events of the hosts' logs, each with its count in a run. They are both steps and events.
     /// The assertions that are to be reached follow them.
     pub(crate) fn log_event_counts(&self, counters: &Counters) -> Vec<(&'static str, u64)> {
-        let is_logged =
-            |step: &StepInfo| self.has_hosts() && self.events.iter().any(|it| it.name == step.name);
-        let steps = self.steps.iter().zip(&counters.steps).filter(|(step, _)| is_logged(step));
+        let steps = self.steps.iter().zip(&counters.steps);
+        let steps = steps.filter(|(step, _)| self.is_log_event(step));
         let assertions = counters.assertions.iter().map(|(message, count)| (*message, *count));
         steps.map(|(step, count)| (step.name, *count)).chain(assertions).collect()
+    }
+
+    /// Returns whether a step stands for an event of real servers.
+    pub(crate) fn is_log_event(&self, step: &StepInfo) -> bool {
+        self.has_hosts() && self.events.iter().any(|event| event.name == step.name)
     }
 
     /// Decodes a custom value into named fields. Returns `None` if the protocol does not declare

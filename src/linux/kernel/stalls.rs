@@ -17,10 +17,17 @@ use std::time::Duration;
 /// A stall lasts this long, doubled fewer than `DOUBLINGS_BOUND` times.
 const STALL_MIN: Duration = Duration::from_micros(4);
 const DOUBLINGS_BOUND: u64 = 11;
+const BOOTS_PER_EXACT_BOOT: u64 = 8;
 
 /// Returns a draw with the same order of threads, but without stalls.
 pub(crate) fn without_stalls(draw: u64) -> u64 {
     draw - draw % STALLS.len() as u64
+}
+
+/// Returns whether the short sleeps of a host's boot keep their lengths.
+pub(super) fn has_exact_sleeps(draw: u64) -> bool {
+    let modes = (STALLS.len() * TURN_LENGTHS.len()) as u64;
+    draw / modes % BOOTS_PER_EXACT_BOOT == BOOTS_PER_EXACT_BOOT - 1
 }
 
 /// The calls at which threads stall.

@@ -17,7 +17,7 @@ use crate::{
         api::{
             host_tracer::{HostAction, HostClocks, HostReport, HostSpec, HostStep},
             prepared_folder::PreparedFolder,
-            remarks::Remarks,
+            remarks::{Remarks, is_shim},
             tracer::{Interruption, KernelModel, Observations, Refusal, Step, Tracer},
         },
         sim::cancel::unwind_if_cancelled,
@@ -137,6 +137,7 @@ impl Tracer for ClusterTracer {
             host.note_programs();
             let mut remarks = host.tracer.finish();
             remarks.programs = std::mem::take(&mut host.programs);
+            remarks.shim = remarks.influences.files.keys().find(|path| is_shim(path)).cloned();
             if host.is_driver {
                 remarks.written_outside.clear();
             }

@@ -8,12 +8,9 @@
 //! A shim takes longer than many boots of the program, and its calls would shift ids, times and draws.
 
 use super::launch::{Invocation, find_program};
+use crate::engine::api::remarks::is_shim;
 use nix::unistd::Pid;
 use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _, path::Path};
-
-fn is_shim(program: &Path) -> bool {
-    program.parent().and_then(Path::file_name).is_some_and(|folder| folder == "shims")
-}
 
 pub(super) fn names_shim(words: &[String]) -> bool {
     find_program(&words[0]).is_ok_and(|program| is_shim(&program))

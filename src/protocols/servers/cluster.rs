@@ -177,7 +177,7 @@ impl Cluster {
             }
             HostEvent::Synced(node) => self.finish_sync(node, hosts),
             HostEvent::Alarm(number) => self.ring(Alarm::of(number), hosts),
-            HostEvent::Outage(_) => unreachable!("the engine injects the outages"),
+            HostEvent::Chaos(_) => unreachable!("the engine injects the faults"),
         }
     }
 

@@ -17,7 +17,7 @@ use super::{
     lines::{self, Reply},
     processes::{Host, quoted},
     settings::Settings,
-    transactions,
+    sites, transactions,
 };
 use crate::{
     base::{ids::ClientId, text::sanitize::sanitize},
@@ -121,6 +121,7 @@ impl Cluster {
         } else {
             lines::request(entry.operation)
         };
+        self.finder.note_line(op, &request);
         self.send_request(entry.client, Task::Operation(op), (server, &request), hosts);
     }
 
@@ -250,6 +251,7 @@ impl Cluster {
             report_foreign_value(server, &text, hosts);
         }
         if !hosts.node_state(server).is_down {
+            sites::note_step(server, ANSWER_STEP, hosts);
             hosts.reach_step(server, ANSWER_STEP, operation_topic(op));
         }
     }
@@ -284,6 +286,10 @@ impl Cluster {
         if !waiting.is_empty() {
             return Alarm::NextRequest.set(Some(hosts.now()), hosts);
         }
+        self.begin_workload(hosts);
+    }
+
+    fn begin_workload(&mut self, hosts: &mut Hosts<'_>) {
         self.phase = Phase::Workload;
         self.hosts.iter_mut().for_each(|host| host.tail.note_healthy_start());
         hosts.record(self.host_of(FIRST_CLIENT), || HostActivity::SetUp);
@@ -291,6 +297,10 @@ impl Cluster {
             self.continue_client(client, hosts);
         }
         self.begin_operator(hosts);
+        // The weaknesses of a cluster's first seconds would mask all other bugs.
+        if hosts.draws_writeback() {
+            (0..self.server_count() as u16).for_each(|server| hosts.write_back(NodeId(server)));
+        }
         if let Err(until) = hosts.begin_chaos() {
             let reason = format!(
                 "`setup` has succeeded at {}, but the faults of chaos end at {until}: raise `for` in `run`",

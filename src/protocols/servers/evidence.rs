@@ -33,6 +33,8 @@ pub(super) struct ValueFinder {
     /// Each with the first call that has had it.
     uuids: BTreeMap<&'static [u8], OpId>,
     has_calls: bool,
+    /// For each item or value, the first request that has written it.
+    writers: BTreeMap<i64, OpId>,
 }
 
 impl ValueFinder {
@@ -45,12 +47,31 @@ impl ValueFinder {
         }
     }
 
+    /// Notes the values of a driver's line. An earlier request has written those that it only expects.
+    pub(super) fn note_line(&mut self, op: OpId, line: &str) {
+        for value in items_in(line.as_bytes()) {
+            self.writers.entry(value).or_insert(op);
+        }
+    }
+
+    /// Returns the latest request whose value or id some bytes contain.
+    pub(super) fn latest_request_in(&self, bytes: &[u8]) -> Option<OpId> {
+        if self.has_calls {
+            return self.calls_in(bytes).max();
+        }
+        items_in(bytes).filter_map(|value| self.writers.get(&value).copied()).max()
+    }
+
+    fn calls_in<'a>(&'a self, bytes: &'a [u8]) -> impl Iterator<Item = OpId> + 'a {
+        let words = bytes.windows(UUID_BYTES).filter(|word| word[8] == b'-');
+        words.filter_map(|word| self.uuids.get(word).copied())
+    }
+
     pub(super) fn values_in(&self, bytes: &[u8]) -> Vec<i64> {
         if !self.has_calls {
             return items_in(bytes).collect();
         }
-        let words = bytes.windows(UUID_BYTES).filter(|word| word[8] == b'-');
-        words.filter_map(|word| Some(self.uuids.get(word)?.0.into())).collect()
+        self.calls_in(bytes).map(|op| op.0.into()).collect()
     }
 }
 

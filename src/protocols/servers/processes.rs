@@ -12,6 +12,7 @@ use super::{
     log_events::LogLine,
     log_limit::{Admission, LINES_PER_RUN_MAX, LINES_PER_SECOND_MAX, LogLimit},
     output_tail::OutputTail,
+    sites,
     suspects::Suspects,
 };
 use crate::{
@@ -22,10 +23,11 @@ use crate::{
     engine::{
         api::{
             host_tracer::{
-                HostAction, HostClocks, HostReport, HostSpec, HostStep, Line, Segment, Stream,
+                Body, HostAction, HostClocks, HostReport, HostSpec, HostStep, Line, Segment, Stream,
             },
             tracer::{CallOutcome, Interruption},
         },
+        faults::script::operation_topic,
         hosts::Parcel,
         network::Endpoint,
         observe::trace::host_notes::HostActivity,
@@ -226,6 +228,7 @@ impl Cluster {
             let result = hosts.call_disk(node, call);
             if result == Ok(CallOutcome::Done) || call.is_sync() {
                 evidence.note_call(node, call, finder, hosts);
+                sites::note_file_call(node, call, hosts);
             }
             result
         });
@@ -282,7 +285,15 @@ impl Cluster {
         let to = Endpoint(to.expect("a kernel connects only to hosts") as u16);
         self.segments_sent += 1;
         let label = SegmentType::of(&segment.body) as u16;
-        hosts.send(Parcel { from, to, label, number: self.segments_sent }, segment.body.length());
+        let mut topic = Topic::NONE;
+        if let (Ok(sender), Ok(peer), Body::Data(_, bytes)) =
+            (self.owner(from), self.owner(to), &segment.body)
+        {
+            topic = self.finder.latest_request_in(bytes).map_or(Topic::NONE, operation_topic);
+            sites::note_data(sender, peer, topic, hosts);
+        }
+        let parcel = Parcel { from, to, label, number: self.segments_sent };
+        hosts.send(parcel, segment.body.length(), topic);
         self.in_flight.insert(self.segments_sent, segment);
     }
 
@@ -325,6 +336,7 @@ impl Cluster {
                 Ok(node) if hosts.node_state(node).is_down => {}
                 Ok(node) => {
                     hosts.record(host, describe);
+                    sites::note_step(node, step, hosts);
                     hosts.reach_step_with(node, step, Topic::NONE, |it| {
                         it.emit_event(name, &fields);
                     });

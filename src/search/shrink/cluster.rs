@@ -1,9 +1,10 @@
 //! Shrinks a failing run of real servers, in a few hundred runs.
 //!
 //! ```text
-//!   the exact run ──▶ cut its end ──▶ keep what the witness cites ──▶ remove faults and requests
-//!                                      ▲                                        │
-//!                                      └─── moved and rounded times, anchors ◀──┘
+//!   the exact run ──▶ cut its end ──▶ tie aimed faults to their requests
+//!     ──▶ keep what the witness cites ──▶ remove faults and requests
+//!          ▲                                        │
+//!          └─── anchors, moved and rounded times ◀──┘
 //! ```
 //!
 //! Any edit changes all that real servers do afterwards, so a candidate may pass by chance. It therefore
@@ -14,6 +15,7 @@
 //! cannot be shrunk. The network's `loss` is kept.
 
 mod removals;
+mod sites;
 mod times;
 
 use super::{
@@ -135,6 +137,7 @@ impl ClusterShrinker<'_> {
         self.runs_allowed = self.context.runs_max;
         self.cut_end();
         self.replace_counted_triggers();
+        self.tie_to_requests();
         self.drop_decisions();
         loop {
             let before = self.best.size();
@@ -162,8 +165,8 @@ impl ClusterShrinker<'_> {
         self.cut_end();
         self.drop_decisions();
         self.renumber();
-        self.round_times();
         self.anchor_faults();
+        self.round_times();
         self.remove_choices();
         self.try_constant_latencies();
     }
@@ -181,6 +184,7 @@ impl ClusterShrinker<'_> {
     fn try_change(&mut self, attempts: u64, change: impl FnOnce(&mut Draft)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
+        removals::remove_faults_of_missing_requests(&mut candidate);
         candidate.text() != self.best.text() && self.adopt_if_failing(candidate, attempts)
     }
 

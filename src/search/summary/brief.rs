@@ -88,6 +88,7 @@ impl SummaryWriter<'_> {
             self.fault_shares(account, false);
             self.observations();
         }
+        self.seed_kinds();
         self.idle_faults();
         self.known_failures();
         if is_pass && self.result.tally.seeds > 0 && !self.header.properties.is_empty() {

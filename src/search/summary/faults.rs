@@ -54,6 +54,14 @@ impl SummaryWriter<'_> {
         }
     }
 
+    /// Writes which kinds of seeds have failed, if the chaos of real servers has found a failure.
+    pub(super) fn seed_kinds(&mut self) {
+        let kinds = self.result.tally.failures_by_kind();
+        if 0 < self.result.tally.failing && !kinds.is_empty() {
+            self.list("kinds", &kinds);
+        }
+    }
+
     /// Writes the fault rules that had no effect in any seed.
     pub(super) fn idle_faults(&mut self) {
         let mut idle = Vec::new();

@@ -77,6 +77,7 @@ pub(crate) fn accounted_json(
     if let Some(count) = stats.successful_requests() {
         object["successful_requests"] = json!(count);
         object["log_events"] = json!(stats.event_counts());
+        object["seed_kinds"] = json!(stats.seed_kinds);
     }
     object
 }

@@ -1,11 +1,11 @@
 //! The statistics as shards and JSON have them: in two tables, with names that no property can have.
 //!
 //! ```text
-//!   properties   (discarded) · (successful requests) · (answered) KIND · (event) NAME
+//!   properties   (discarded) · (successful requests) · (answered) KIND · (event) NAME · (seeds with) KIND
 //!   rules        ID:whole · ID:(discarded)
 //! ```
 
-use super::{Occurrences, PropertyStats, RuleStats, SweepStats, as_hex};
+use super::{KindStats, Occurrences, PropertyStats, RuleStats, SweepStats, as_hex};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -13,6 +13,8 @@ const DISCARDED: &str = "(discarded)";
 const SUCCESSES: &str = "(successful requests)";
 const ANSWERS_PREFIX: &str = "(answered) ";
 const EVENT_PREFIX: &str = "(event) ";
+/// Its occasions are its failing seeds.
+const KIND_PREFIX: &str = "(seeds with) ";
 const WHOLE_SUFFIX: &str = ":whole";
 const DISCARDED_SUFFIX: &str = ":(discarded)";
 
@@ -52,6 +54,9 @@ impl From<SweepStats> for Stats {
         for (event, counts) in stats.log_events {
             add(format!("{EVENT_PREFIX}{event}"), counts);
         }
+        for (kind, KindStats { seeds, failing }) in stats.seed_kinds {
+            add(format!("{KIND_PREFIX}{kind}"), Occurrences { seeds, times: failing });
+        }
         for (table, suffix) in
             [(stats.whole_rules, WHOLE_SUFFIX), (stats.discarded_rules, DISCARDED_SUFFIX)]
         {
@@ -74,6 +79,9 @@ impl From<Stats> for SweepStats {
                 stats.answers.insert(kind.to_owned(), occurrences);
             } else if let Some(event) = name.strip_prefix(EVENT_PREFIX) {
                 stats.log_events.insert(event.to_owned(), occurrences);
+            } else if let Some(kind) = name.strip_prefix(KIND_PREFIX) {
+                let counts = KindStats { seeds: occurrences.seeds, failing: occurrences.times };
+                stats.seed_kinds.insert(kind.to_owned(), counts);
             } else {
                 stats.properties.insert(name, counts);
             }

@@ -18,7 +18,7 @@ impl Cluster {
         format!("s.ron@{}", sweep["failures"][0]["smallest_seed"].as_str().unwrap())
     }
 
-    fn replace(&self, file: &str, old: &str, new: &str) {
+    pub(super) fn replace(&self, file: &str, old: &str, new: &str) {
         let text = self.0.read(file);
         assert!(text.contains(old), "{text}");
         self.0.write(file, &text.replace(old, new));

@@ -9,7 +9,11 @@
 //! separate from `TraceEntry`, to keep that small. An event is hashed before its details are added,
 //! and an unrecorded run has none.
 
-use super::{TraceEntry, finding::Finding, host_notes::HostNote};
+use super::{
+    TraceEntry,
+    finding::Finding,
+    host_notes::{HostEffect, HostNote},
+};
 use crate::{
     base::payload_fields::PayloadFields,
     engine::{
@@ -82,6 +86,8 @@ pub(crate) struct RunDetails {
     pub(crate) error_output: Vec<(EventId, NodeId, String)>,
     /// What the hosts of a cluster have done, in order.
     pub(crate) host_notes: Vec<HostNote>,
+    /// In the order of their times.
+    pub(crate) host_effects: Vec<HostEffect>,
     /// The short texts that the protocol gives its payloads, by event.
     pub(crate) captions: Vec<(EventId, String)>,
     /// The files that each handler has read, by the event of its input.
@@ -244,6 +250,7 @@ impl RunDetails {
         self.admin_requests.clear();
         self.error_output.clear();
         self.host_notes.clear();
+        self.host_effects.clear();
         self.last_reads.clear();
         self.captions.clear();
         self.delayed_sends.clear();

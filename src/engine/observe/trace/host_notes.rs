@@ -17,6 +17,26 @@ pub(crate) struct HostNote {
     pub(crate) activity: HostActivity,
 }
 
+/// An effect of a server that a fault's trigger can follow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HostEffect {
+    pub(crate) at: Time,
+    pub(crate) node: NodeId,
+    pub(crate) kind: HostEffectKind,
+    /// The request that it belongs to, if that is known.
+    pub(crate) topic: Topic,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HostEffectKind {
+    /// A segment with data for another server.
+    Send {
+        label: u16,
+        to: NodeId,
+    },
+    Step(u16),
+}
+
 #[derive(Clone, Debug)]
 pub(crate) enum HostActivity {
     Printed(String),

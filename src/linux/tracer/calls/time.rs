@@ -94,12 +94,13 @@ impl Call<'_, '_> {
             let time = self.memory.read_time(time)?;
             timeout = Some(match is_absolute {
                 true => self.machine.kernel.wait_until(self.thread, clock_kind(clock)?, time),
-                false => time.saturating_add(TIMER_SLACK),
+                false => time.saturating_add(TIMER_SLACK).max(self.machine.kernel.sleep_min),
             });
         }
         let result = self.wait(Wait::Wakeup, timeout);
         if matches!(result, Err(Failure::Error(Errno::EINTR))) && !is_absolute {
-            let left = self.time_left().saturating_sub(TIMER_SLACK);
+            let asked = self.memory.read_time(time)?;
+            let left = self.time_left().saturating_sub(TIMER_SLACK).min(asked);
             self.memory.write_if_asked(rest, &timespec::bytes(left))?;
         }
         result.and(DONE)

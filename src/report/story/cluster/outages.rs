@@ -107,6 +107,8 @@ impl<'a> Teller<'a> {
                 Some(Fate::Kept) | None => {}
             }
         }
+        // Files in different folders can have the same short name.
+        losses.dedup();
         losses
     }
 
@@ -130,6 +132,8 @@ impl<'a> Teller<'a> {
         let unfinished = self.unfinished_at(crash);
         let verb = if mode == CrashMode::KeepCache { "was killed" } else { "lost power" };
         let moment = self.describe_unfinished(unfinished).map(|calls| format!(" while {calls}"));
+        let moment =
+            moment.or_else(|| Some(format!(" just after {}", self.describe_send(crash.entry)?)));
         let loss = if mode == CrashMode::Wipe { ", lost all its files" } else { "" };
         format!("{verb}{}{loss}, and was down {}", moment.unwrap_or_default(), length(crash))
     }

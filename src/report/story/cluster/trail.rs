@@ -9,7 +9,8 @@ use super::{Placed, Teller, written};
 use crate::{
     engine::{
         events::operations::Operation,
-        observe::trace::host_notes::{HostActivity, HostNote, UnfinishedCall},
+        faults::{chaos::SITE_DELAY, script::operation_topic},
+        observe::trace::host_notes::{HostActivity, HostEffectKind, HostNote, UnfinishedCall},
     },
     report::{
         prelude::*,
@@ -109,6 +110,20 @@ impl Teller<'_> {
         }
         let predicate = format!("had answered ok, but {}", self.describe_unfinished(unfinished)?);
         Some(Placed::at_note(note, self.step_of_note(note, &predicate)))
+    }
+
+    /// Returns a clause about the segment with a value of the story that a crash directly follows.
+    pub(super) fn describe_send(&self, crash: &TraceEntry) -> Option<String> {
+        let effects = &self.run.details.host_effects;
+        let earlier = &effects[..effects.partition_point(|effect| effect.at <= crash.at)];
+        let of_victim = || earlier.iter().filter(|effect| effect.node.0 == crash.who.0);
+        let last = of_victim().next_back().filter(|effect| crash.at <= effect.at + SITE_DELAY)?;
+        let HostEffectKind::Send { to, .. } = last.kind else { return None };
+        let call = self.requests.iter().find(|call| operation_topic(call.op) == last.topic)?;
+        let value = self.name_of_value(written(call)?.1)?;
+        let sends = of_victim().filter(|it| (it.kind, it.topic) == (last.kind, last.topic));
+        let again = if 1 < sends.count() { " again" } else { "" };
+        Some(format!("it had sent {value} to {}{again}", self.run.catalog.node(to)))
     }
 
     /// Returns a clause about some calls, those with a value of the story first.

@@ -30,7 +30,7 @@ use crate::{
                 DelaySource, DeliveryOutcome, MessageKey, Script, ScriptFallback, TrafficKind,
             },
         },
-        hosts::LATENCIES_CHOICE,
+        hosts::{LATENCIES_CHOICE, WRITEBACK_CHOICE},
         network::{
             Link,
             latency::{LatencyModel, is_adversarial_latency, latency_cap},
@@ -249,8 +249,8 @@ impl NearRun<'_> {
         });
         script.retain_choices(|key| {
             index += 1;
-            let is_kept =
-                key.label == name_hash(THREADS_CHOICE) || !self.is_dropped(("choice", index));
+            let is_kept = [THREADS_CHOICE, WRITEBACK_CHOICE].map(name_hash).contains(&key.label)
+                || !self.is_dropped(("choice", index));
             is_kept && key.label != name_hash(LATENCIES_CHOICE)
         });
         setup.script = script;

@@ -4,15 +4,17 @@
 //!   300 requests ──▶ the one that the witness cites ──fails too?──▶ done, else halves, quarters, …
 //! ```
 
-use super::{ATTEMPTS, BOLD_ATTEMPTS, ClusterShrinker};
+use super::{ATTEMPTS, BOLD_ATTEMPTS, ClusterShrinker, sites::request_of};
 use crate::{
-    engine::hosts::{LATENCIES_CHOICE, STALL_CHOICE},
+    engine::hosts::{LATENCIES_CHOICE, STALL_CHOICE, WRITEBACK_CHOICE},
     search::{prelude::*, shrink::operations},
 };
 use std::ops::Range;
 
 /// More scripted choices than these are not tried one by one.
 const CHOICES_FEW: usize = 8;
+/// The choices that no pass removes. Without the writeback, the run could fail for another reason.
+const KEPT_CHOICES: [&str; 2] = [LATENCIES_CHOICE, WRITEBACK_CHOICE];
 
 fn stalled_node(fault: &Fault) -> Option<String> {
     fault.target_name().filter(|_| matches!(fault.r#do, FaultSpec::StallDisk { .. }))
@@ -40,6 +42,13 @@ fn remove_faults_if(draft: &mut Draft, is_removed: impl Fn(&Fault) -> bool) {
             remove_fault(draft, index);
         }
     }
+}
+
+/// Removes the faults that can no longer fire.
+pub(super) fn remove_faults_of_missing_requests(draft: &mut Draft) {
+    let numbered = draft.operations.iter().zip(1..);
+    let requests: Set<u32> = numbered.map(|(request, nth)| request.op.unwrap_or(nth)).collect();
+    remove_faults_if(draft, |fault| request_of(fault).is_some_and(|op| !requests.contains(&op)));
 }
 
 impl ClusterShrinker<'_> {
@@ -145,7 +154,7 @@ impl ClusterShrinker<'_> {
             }
         });
         self.try_change(ATTEMPTS, |draft| {
-            draft.script.choices.retain(|line| line.label == LATENCIES_CHOICE);
+            draft.script.choices.retain(|line| KEPT_CHOICES.contains(&line.label.as_str()));
             draft.script.clocks.clear();
             draft.script.core = None;
         });
@@ -162,7 +171,7 @@ impl ClusterShrinker<'_> {
         });
         let lines = self.best.script.choices.clone();
         if lines.len() <= CHOICES_FEW {
-            for line in lines.iter().filter(|line| line.label != LATENCIES_CHOICE) {
+            for line in lines.iter().filter(|line| !KEPT_CHOICES.contains(&line.label.as_str())) {
                 self.try_change(1, |draft| draft.script.choices.retain(|other| other != line));
             }
         }

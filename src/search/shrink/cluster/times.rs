@@ -1,17 +1,13 @@
-//! The passes that shorten a run of real servers, and tie its faults to what they follow.
+//! The passes that shorten a run of real servers.
 //!
 //! ```text
 //!   ──setup──·····───request──crash──·····──end        ──▶        ──setup──request──crash──end
-//!   At("3.102s") crash ──▶ After(Step("answer"))                  it survives a rebuild of the server
 //! ```
 
-use super::{ATTEMPTS, ClusterShrinker};
+use super::{ATTEMPTS, ClusterShrinker, sites::ANCHOR_DISTANCE_MAX};
 use crate::{
     checkers::services::cluster::{self, RECOVERS},
-    engine::faults::CrashPoint,
-    scenario::model::Event,
     search::{
-        freeze::EventSelector,
         prelude::*,
         shrink::{anchors::injected_at, is_liveness_failure},
     },
@@ -19,12 +15,6 @@ use crate::{
 
 /// The resolution of the search for the run's end.
 const END_STEP: Duration = Duration::from_millis(100);
-/// A fault is tied to a step that it follows within this time.
-const ANCHOR_DISTANCE_MAX: Duration = Duration::from_millis(500);
-/// A later occurrence of a step changes with each request that is removed.
-const OCCURRENCES_MAX: u32 = 3;
-/// A stall is an accident of the threads' order, which no other build repeats.
-const UNSTABLE_STEP: &str = "stall";
 /// The roundings to try: of times in milliseconds, and of lengths in significant digits.
 const ROUNDINGS: [(u64, u32); 3] = [(100, 1), (10, 2), (1, 3)];
 
@@ -132,9 +122,10 @@ impl ClusterShrinker<'_> {
     pub(super) fn leave_room_for_triggers(&mut self) {
         let faults = &self.best.faults;
         let has_trigger = faults.iter().any(|fault| start_of(fault).is_none());
-        let Some(end) = faults.iter().filter_map(end_of).max().filter(|_| has_trigger) else {
-            return;
-        };
+        let starts = (0..faults.len()).filter_map(|index| injected_at(&self.seen.run, index));
+        let starts = starts.map(|at| at.saturating_since(Time::ZERO));
+        let end = faults.iter().filter_map(end_of).chain(starts).max();
+        let Some(end) = end.filter(|_| has_trigger) else { return };
         let repair = round_up_to(end + ANCHOR_DISTANCE_MAX, END_STEP).max(repair_time(&self.best));
         self.try_change(1, |draft| draft.run_for = repair + draft.quiet_tail.unwrap_or_default());
     }
@@ -160,58 +151,4 @@ impl ClusterShrinker<'_> {
     fn longest_length(&self, id: &str) -> Option<Duration> {
         Some(self.original.setup.rule_of_injection(id)?.what.durations()?.max())
     }
-
-    /// Gives the faults that follow a late occurrence of a step, or a segment, the time just after it.
-    pub(super) fn replace_counted_triggers(&mut self) {
-        let mut timed = self.best.clone();
-        for (index, fault) in timed.faults.iter_mut().enumerate() {
-            let is_stable = match &fault.when {
-                TriggerSpec::Before { event, nth, .. } | TriggerSpec::After { event, nth, .. } => {
-                    *nth == Occurrences::Exactly(1) && !matches!(event, Event::Send(_))
-                }
-                _ => true,
-            };
-            let Some(at) = injected_at(&self.seen.run, index).filter(|_| !is_stable) else {
-                continue;
-            };
-            if let (Some(target @ TargetNode::Actor), Some(actor)) =
-                (fault.r#do.parts().target, fault.when.node())
-            {
-                *target = TargetNode::Node(actor.clone());
-            }
-            fault.when = TriggerSpec::At(at + Duration::from_nanos(1));
-        }
-        self.try_change(ATTEMPTS, |draft| *draft = timed);
-    }
-
-    /// Tries to let each scheduled fault follow the last answer or log event before it.
-    pub(super) fn anchor_faults(&mut self) {
-        for index in 0..self.best.faults.len() {
-            let TriggerSpec::At(at) = self.best.faults[index].when else { continue };
-            let Some(when) = trigger_before(&self.seen.run, at) else { continue };
-            self.try_change(1, |draft| {
-                draft.faults[index].when = when;
-                if let FaultSpec::Crash { cut, .. } = &mut draft.faults[index].r#do {
-                    *cut = CrashPoint::default();
-                }
-            });
-        }
-    }
-}
-
-fn trigger_before(run: &Run, at: Time) -> Option<TriggerSpec> {
-    let earlier = &run.entries[..run.entries.partition_point(|entry| entry.at <= at)];
-    let recent = earlier.iter().rev().take_while(|entry| at <= entry.at + ANCHOR_DISTANCE_MAX);
-    let mut steps = recent.filter(|entry| entry.kind == TraceKind::Step && !entry.is_note());
-    let name_of = |entry: &TraceEntry| run.catalog.steps[usize::from(entry.label)].name;
-    let entry = steps.find(|entry| name_of(entry) != UNSTABLE_STEP)?;
-    let EventSelector { node, nth, .. } = EventSelector::of(run, entry);
-    let event = Event::Step(name_of(entry).to_owned());
-    matches!(nth, Occurrences::Exactly(..=OCCURRENCES_MAX)).then_some(TriggerSpec::After {
-        event,
-        nth,
-        node,
-        peer: None,
-        topic: None,
-    })
 }
