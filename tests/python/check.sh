@@ -34,7 +34,7 @@ lint() {
     "$bin/mypy" --config-file "$CONFIG" .ci/*.py tests/ci
     "$bin/ruff" check --no-cache --config "$CONFIG" tests/{benches,engines,kernel,paxos,servers} tests/hashes.py
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/{benches,engines,kernel,paxos,servers} tests/hashes.py
-    "$bin/mypy" --config-file "$CONFIG" tests/benches/{judge,growth,edits,servers,sweeps,tracing}.py tests/kernel/cpython tests/paxos tests/hashes.py
+    "$bin/mypy" --config-file "$CONFIG" tests/benches/{chaos,judge,growth,edits,servers,sweeps,tracing}.py tests/kernel/cpython tests/paxos tests/hashes.py
     "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['tests/course']" tests/course
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/course
     "$bin/mypy" --config-file "$CONFIG" tests/course

@@ -57,6 +57,17 @@ impl Log {
         Ok((entries, Some(Self::InBackground(sender))))
     }
 
+    pub(crate) fn rewrite(entries: &[String]) -> io::Result<Self> {
+        let folder = variable("DATA");
+        let mut file = File::create(format!("{folder}/new"))?;
+        let lines: Vec<String> = entries.iter().map(|entry| line_of(entry)).collect();
+        std::fs::rename(format!("{folder}/new"), format!("{folder}/log"))?;
+        file.write_all(lines.concat().as_bytes())?;
+        File::open(folder)?.sync_all()?;
+        file.sync_all()?;
+        Ok(Self::Direct(file))
+    }
+
     pub(crate) fn append(&mut self, entry: &str) {
         match self {
             Self::Direct(file) => write(file, entry),

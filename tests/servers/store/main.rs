@@ -14,6 +14,8 @@
 //! | `no_heartbeat` | a backup waits for ever on a connection that the primary has forgotten |
 //! | `strict_log` | the primary exits if its log has a torn end |
 //! | `false_refusal` | the driver answers `fail` when it does not know |
+//! | `blind_retry` | a backup forwards a request again if the primary is silent, as during a pause |
+//! | `early_rename` | every 40 entries, a rewritten log replaces the old one before it is synced |
 //! | `quota` | after its first three writes, the primary refuses three in four |
 
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it is a real program")]
@@ -23,7 +25,7 @@ mod log;
 
 use log::Log;
 use std::{
-    io::{self, BufRead as _, BufReader, Write as _},
+    io::{self, BufRead as _, BufReader, ErrorKind::WouldBlock, Write as _},
     net::{TcpListener, TcpStream, ToSocketAddrs as _},
     sync::{
         Arc, Condvar, Mutex, MutexGuard,
@@ -34,6 +36,7 @@ use std::{
 };
 
 const PORT: u16 = 7000;
+const REWRITE_INTERVAL: usize = 40;
 const HEARTBEAT: Duration = Duration::from_millis(400);
 
 fn variable(name: &str) -> String {
@@ -73,6 +76,18 @@ fn value_of<'a>(entries: &'a [String], key: &str) -> &'a str {
     entries.iter().rev().find_map(|entry| entry.strip_prefix(&prefix)).unwrap_or("-")
 }
 
+fn forward(primary: &str, request: &str) -> String {
+    let stream = match connect(primary, HEARTBEAT) {
+        Ok(stream) => stream,
+        Err(error) => return format!("fail {error}"),
+    };
+    let mut answer = exchange(&stream, request);
+    if has_bug("blind_retry") && answer.as_ref().is_err_and(|it| it.kind() == WouldBlock) {
+        answer = exchange(&stream, request);
+    }
+    answer.unwrap_or_else(|error| format!("err {error}"))
+}
+
 impl Store {
     fn state(&self) -> MutexGuard<'_, (Vec<String>, Option<Log>)> {
         self.state.lock().expect("no thread panics")
@@ -84,10 +99,7 @@ impl Store {
         if let Some(primary) = &self.primary
             && !(is_local && matches!(words[0], "get" | "list"))
         {
-            return match connect(primary, HEARTBEAT) {
-                Ok(stream) => exchange(&stream, request).unwrap_or_else(|it| format!("err {it}")),
-                Err(error) => format!("fail {error}"),
-            };
+            return forward(primary, request);
         }
         let (entries, log) = &mut *self.state();
         let entry = match words[..] {
@@ -112,8 +124,12 @@ impl Store {
         if has_bug("quota") && earlier >= 3 && !earlier.is_multiple_of(4) {
             return "fail over quota".to_owned();
         }
-        log.as_mut().expect("only the primary writes").append(&entry);
+        let log = log.as_mut().expect("only the primary writes");
+        log.append(&entry);
         entries.push(entry);
+        if has_bug("early_rename") && entries.len().is_multiple_of(REWRITE_INTERVAL) {
+            *log = Log::rewrite(entries).unwrap_or_else(|error| fail(&error.to_string()));
+        }
         self.has_grown.notify_all();
         "ok".to_owned()
     }
