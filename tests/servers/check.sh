@@ -93,8 +93,7 @@ expect 0 PASS sweep transactions.ron -n "$seeds"
 PATH=$old_postgresql:$PATH expect 1 G2-item sweep transactions.ron -n 30 --max-failures 1
 
 cd "$here/two_phase_commit"
-expect 1 'unsynced write of the id of o1' sweep window.ron -n 5
-expect 0 PASS sweep window.ron -n 5 --set protocol.settings.sync_decision=true
+guards atomic 50 transfers.ron sync_decision
 passes transfers.ron --set protocol.settings.sync_decision=true
 
 cd "$here/order_saga"
