@@ -371,8 +371,8 @@ impl Recovery {
     /// Returns whether the only observation of the write may stem from a former primary.
     fn is_ambiguous(&self, property: &str, id: WriteId) -> bool {
         self.log.write(id).is_some_and(|write| match property {
-            READ => write.read.is_some() && write.is_read_ambiguous,
-            _ => write.acked.is_some() && write.is_ack_ambiguous,
+            READ => write.read.is_some() && write.read_origin.is_ambiguous,
+            _ => write.acked.is_some() && write.ack_origin.is_ambiguous,
         })
     }
 
@@ -519,11 +519,11 @@ impl Recovery {
 type ObservedAt = fn(&WriteStatus) -> Option<Signal>;
 
 fn acked_at(write: &WriteStatus) -> Option<Signal> {
-    write.acked.filter(|_| !write.is_ack_ambiguous)
+    write.acked.filter(|_| !write.ack_origin.is_ambiguous)
 }
 
 fn read_at(write: &WriteStatus) -> Option<Signal> {
-    write.read.filter(|_| !write.is_read_ambiguous)
+    write.read.filter(|_| !write.read_origin.is_ambiguous)
 }
 
 /// Describes the first difference between the recovered state and the log's latest values.

@@ -107,17 +107,19 @@ pub(crate) struct WriteStatus {
     pub(crate) lost: Option<(LossCause, Signal)>,
     /// The write's latest log entry on any node, used when a new leader's log restores the write.
     latest_entry: Option<Signal>,
-    /// Whether `acked` precedes a takeover that has lost the write. It then says nothing about an
-    /// equal write that is logged later.
-    is_ack_stale: bool,
-    /// The same for `read`.
-    is_read_stale: bool,
     /// Whether a former primary has a copy of the write that a takeover has lost.
     has_former_copy: bool,
-    /// Whether `acked` may be the late response of that primary.
-    pub(crate) is_ack_ambiguous: bool,
-    /// The same for `read`.
-    pub(crate) is_read_ambiguous: bool,
+    pub(crate) ack_origin: Origin,
+    pub(crate) read_origin: Origin,
+}
+
+/// Whether an observation of a write stems from a copy that a takeover has lost.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Origin {
+    /// It precedes that takeover, and so says nothing about an equal write that is logged later.
+    is_stale: bool,
+    /// It may be a late response of the former primary.
+    pub(crate) is_ambiguous: bool,
 }
 
 /// One node's applied and synced LSNs in the authoritative log.
@@ -260,8 +262,8 @@ impl AuthoritativeLog {
         if lsn != self.changes.len() as u64 + 1 {
             return if known { LogEvent::Irrelevant } else { LogEvent::Misplaced };
         }
-        write.acked.take_if(|_| write.is_ack_stale);
-        write.read.take_if(|_| write.is_read_stale);
+        write.acked.take_if(|_| write.ack_origin.is_stale);
+        write.read.take_if(|_| write.read_origin.is_stale);
         self.append(*signal);
         let progress = self.nodes.of(node);
         progress.applied = progress.applied.max(lsn);
@@ -277,7 +279,7 @@ impl AuthoritativeLog {
         let write = self.writes.entry_or_default(id);
         if !write.is_in_log() {
             (write.logged, write.lost) = (Some((self.changes.len() as u64, logged)), None);
-            (write.is_ack_stale, write.is_read_stale) = (false, false);
+            (write.ack_origin.is_stale, write.read_origin.is_stale) = (false, false);
         }
     }
 
@@ -394,14 +396,13 @@ impl AuthoritativeLog {
         }
         write.was_acked |= matches!(event, LogEvent::Acknowledged(_));
         let may_be_from_former_primary = spans_takeover && write.has_former_copy;
-        let (first, is_stale, is_ambiguous) = match event {
-            LogEvent::Acknowledged(_) => {
-                (&mut write.acked, &mut write.is_ack_stale, &mut write.is_ack_ambiguous)
-            }
-            _ => (&mut write.read, &mut write.is_read_stale, &mut write.is_read_ambiguous),
+        let (first, origin) = match event {
+            LogEvent::Acknowledged(_) => (&mut write.acked, &mut write.ack_origin),
+            _ => (&mut write.read, &mut write.read_origin),
         };
-        if std::mem::take(is_stale) || first.is_none() || *is_ambiguous {
-            (*first, *is_ambiguous) = (Some(*signal), may_be_from_former_primary);
+        if first.is_none() || origin.is_stale || origin.is_ambiguous {
+            *first = Some(*signal);
+            *origin = Origin { is_stale: false, is_ambiguous: may_be_from_former_primary };
         }
         event
     }
@@ -498,8 +499,9 @@ impl AuthoritativeLog {
             fold.words([u64::from(*key), value.cast_unsigned(), lsn, lost]);
             fold.words([write.acked.is_some(), write.read.is_some()].map(u64::from));
             if write.has_former_copy {
-                fold.words([write.is_ack_stale, write.is_read_stale].map(u64::from));
-                fold.words([write.is_ack_ambiguous, write.is_read_ambiguous].map(u64::from));
+                for origin in [write.ack_origin, write.read_origin] {
+                    fold.words([origin.is_stale, origin.is_ambiguous].map(u64::from));
+                }
             }
             if let Some((author, lsn)) = write.misplaced_entry() {
                 fold.words([u64::from(author.0), lsn]);
@@ -519,7 +521,8 @@ impl WriteStatus {
         self.lost = Some((cause, *recovery));
         if cause == LossCause::Takeover && self.logged.is_some() {
             self.has_former_copy = true;
-            (self.is_ack_stale, self.is_read_stale) = (self.acked.is_some(), self.read.is_some());
+            self.ack_origin.is_stale = self.acked.is_some();
+            self.read_origin.is_stale = self.read.is_some();
         }
     }
 
