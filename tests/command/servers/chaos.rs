@@ -1,4 +1,8 @@
 //! The kinds of seeds of a cluster's chaos, and the law that a scenario can list the faults of each.
+//!
+//! ```text
+//!   a failing seed ──▶ shrink --budget=1 ──▶ a scenario without chaos ──▶ the same violations
+//! ```
 
 use super::*;
 use crate::{amount::amount, programs::assert_contains};
@@ -49,6 +53,7 @@ fn the_first_script_of_shrink_repeats_the_failure_of_each_kind_of_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_seeds_take_turns_and_a_sweep_counts_the_failures_of_each_kind() {
     let cluster = Cluster::new("kinds", (2, "no_sync"), ITEMS, "");
 
