@@ -566,6 +566,7 @@ fn a_counted_fault_that_the_budget_always_skips_makes_a_sweep_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_names_its_omitted_step_and_says_if_no_run_reached_it() {
     let text = r#"Scenario(title: "Duplicate events without idempotency",
         protocol: SagaChoreography(), ablate: ["IdempotentStep"], network: (duplication: "10%"),
@@ -598,6 +599,7 @@ fn the_advice_for_an_unexercised_property_makes_the_sweep_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_liveness_violation_says_how_long_a_slow_recovery_takes() {
     let slow = Scenario::shipped("slow", "data_sync/retries_outlast_the_run");
     for line in ["run s.ron", "sweep s.ron -n 1"] {

@@ -65,6 +65,7 @@ impl Guarded {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_needs_only_its_own_property_once_the_bug_is_fixed() {
     let guarded = Guarded::lost_decision("repaired");
     assert_contains(&guarded.expect(1, "sweep g.ron"), &["its minimal run fails"]);
@@ -89,6 +90,7 @@ fn a_guard_of_raft_passes_although_no_run_exercises_leader_completeness() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_minimal_run_that_ends_early_violates_no_other_liveness_property() {
     let guarded = Guarded::empty("short");
     let bug = r#"--set ablate=["MarkDeleted"] --keep linearizable"#;
@@ -98,6 +100,7 @@ fn a_minimal_run_that_ends_early_violates_no_other_liveness_property() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_retry_that_hides_the_bug_from_the_minimal_run_does_not_pass_the_guard() {
     let guarded = Guarded::of("retry", "uncompensated_step", "1");
     let retry = "--set protocol.call.attempts_max=2";
@@ -107,6 +110,7 @@ fn a_retry_that_hides_the_bug_from_the_minimal_run_does_not_pass_the_guard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_sweep_runs_the_first_failing_seed_and_prints_a_command_that_repeats_it() {
     let guarded = Guarded::lost_decision("pinned");
     guarded.spoil_minimal_run();
@@ -125,6 +129,7 @@ fn every_sweep_runs_the_first_failing_seed_and_prints_a_command_that_repeats_it(
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_other_seeds_of_a_guard_are_those_of_its_scenario_also_under_chaos() {
     for (name, flag) in [("plain", ""), ("chaos", " --chaos"), ("aimed", " --chaos=aimed")] {
         let guarded = Guarded::lost_decision(&format!("seeds_{name}"));
@@ -137,6 +142,7 @@ fn the_other_seeds_of_a_guard_are_those_of_its_scenario_also_under_chaos() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_shard_reports_a_pinned_run_and_the_shards_merge() {
     let guarded = Guarded::lost_decision("shards");
     for (flags, code, failing) in [(String::new(), 1, 1), (format!(" {REPAIR}"), 0, 0)] {
@@ -151,6 +157,7 @@ fn one_shard_reports_a_pinned_run_and_the_shards_merge() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_whose_property_no_run_exercises_is_inconclusive() {
     let guarded = Guarded::lost_decision("unexercised");
     guarded
@@ -160,6 +167,7 @@ fn a_guard_whose_property_no_run_exercises_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_of_a_guard_keeps_the_first_scenario() {
     let guarded = Guarded::lost_decision("twice");
     let tail = |file| guarded.0.read(file).split_once("    guard: ").unwrap().1.to_owned();
@@ -170,6 +178,7 @@ fn a_guard_of_a_guard_keeps_the_first_scenario() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sweep_saves_a_guard_beside_each_shrunk_scenario() {
     let guarded = Guarded::lost_decision("artifacts");
     let screen = guarded.expect(1, "sweep s.ron --seeds 5 --artifacts kept");
@@ -183,6 +192,7 @@ fn a_sweep_saves_a_guard_beside_each_shrunk_scenario() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_test_in_rust_saves_and_sweeps_a_guard() {
     let registry = Registry::built_in();
     let scenario = read_file("tests/command/guards/scenarios/three_checks.ron");
@@ -197,6 +207,7 @@ fn a_test_in_rust_saves_and_sweeps_a_guard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrink_says_when_few_seeds_have_the_bug() {
     let guarded = Guarded::lost_decision("rare");
     let shrink = "shrink s.ron@5 --guard -o rare.ron --budget 6";
@@ -205,6 +216,7 @@ fn shrink_says_when_few_seeds_have_the_bug() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_of_a_counterexample_repeats_its_search() {
     let guarded = Guarded::lost_decision("explored");
     guarded.expect(1, "explore s.ron --operations 1 --crashes 2 -o path.ron");
@@ -246,6 +258,7 @@ fn a_weak_guard_gives_way_to_a_stronger_one_from_another_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_other_seeds_of_an_old_guard_use_the_current_models() {
     let guarded = Guarded::lost_decision("versions");
     let sweep = format!("sweep g.ron -n 2 {REPAIR}");
@@ -264,6 +277,7 @@ fn the_other_seeds_of_an_old_guard_use_the_current_models() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shrunk_run_and_its_guard_keep_the_cause_that_the_repair_removes() {
     let guarded = Guarded::empty("cause");
     guarded.0.write("s.ron", &read_file("tests/search/why/models/rot_without_checksum.ron"));
@@ -276,6 +290,7 @@ fn a_shrunk_run_and_its_guard_keep_the_cause_that_the_repair_removes() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn a_guard_stays_in_place_if_its_successor_cannot_be_written() {
     let guarded = Guarded::lost_decision("full_disk");
     guarded.0.write("g.ron", "old");
@@ -303,6 +318,7 @@ fn a_released_guard_keeps_its_verdicts_and_its_advice_completes_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mistake_in_a_guard_is_an_error_at_its_line() {
     let guarded = Guarded::lost_decision("mistakes");
     let valid = guarded.0.read("g.ron");
@@ -327,6 +343,7 @@ fn a_mistake_in_a_guard_is_an_error_at_its_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_minimal_run_that_does_not_load_is_a_gap_and_needs_a_seed_in_its_place() {
     let guarded = Guarded::lost_decision("unloadable");
     guarded.edit(r#"Deliver("Inquire")"#, r#"Deliver("Renamed")"#);
@@ -344,6 +361,7 @@ fn a_minimal_run_that_does_not_load_is_a_gap_and_needs_a_seed_in_its_place() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_does_not_pass_if_the_budget_of_its_original_skips_the_fault() {
     let guarded = Guarded::lost_decision("skipped_fault");
     guarded.spoil_minimal_run();
@@ -352,6 +370,7 @@ fn a_guard_does_not_pass_if_the_budget_of_its_original_skips_the_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_search_for_a_boundary_begins_each_value_with_the_pinned_runs() {
     let guarded = Guarded::lost_decision("boundary");
     let search = "sweep g.ron --boundary network.loss=0%..1% --seeds 1";

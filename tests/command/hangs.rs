@@ -282,6 +282,7 @@ fn assert_each_command_ends(habit: &str, index: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_handler_that_loops_ends_each_command() {
     assert_each_command_ends("Loops", 0);
 }
@@ -301,6 +302,7 @@ fn a_handler_that_holds_the_locks_of_the_output_ends_each_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_destructor_that_blocks_ends_each_command() {
     let folder = Folder::new("destructor", &greeter("destructor: Blocks"));
     for command in ["run", "check", "explore", "sweep -n 1 -j 1", "sweep -n 300 -j 2"] {

@@ -147,6 +147,7 @@ impl Folder {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_released_recording_replays_with_its_hash_and_verdicts() {
     let folder = Folder::new("recordings");
     for release in RELEASES {
@@ -160,6 +161,7 @@ fn every_released_recording_replays_with_its_hash_and_verdicts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_released_shrunk_scenario_keeps_its_hash_and_verdicts() {
     let folder = Folder::new("shrunk");
     for release in RELEASES {

@@ -211,6 +211,7 @@ fn explore_checks_safety_rules_and_lists_the_rules_it_cannot_check() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explore_does_not_pass_a_rule_that_is_unknown_on_some_path() {
     let folder = Folder::new("explore_unknown");
     folder

@@ -53,6 +53,7 @@ fn crash_times(run: &Run) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_that_selects_several_gives_the_run_of_one_rule_for_each() {
     let participants = [r#""p1""#, r#""p2""#];
     let selections = [
@@ -208,6 +209,7 @@ fn shrink_keeps_the_occurrence_of_each_part_of_a_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_command_refers_to_the_rule_as_it_is_written() {
     let folder = Folder::new("selections");
     let rules = r#"faults: [

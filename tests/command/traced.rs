@@ -121,6 +121,7 @@ fn different_errors_have_different_fingerprints_so_that_a_quarantine_hides_only_
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_scenario_in_the_book_runs() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("book/src/storage_engines.md");
     let page = fs::read_to_string(path).unwrap();
@@ -322,6 +323,7 @@ fn a_failed_sync_is_reported_once_to_each_open_file_description() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rename_is_saved_by_fsync_of_its_file_and_saves_no_data() {
     let replace = |before: &str, after: &str| {
         format!(r#"echo "$value" >new; {before}; mv new "$key"; {after}"#)

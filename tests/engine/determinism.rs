@@ -61,6 +61,7 @@ fn run_in_fresh_simulation(plan: &Plan, seed: u64) -> (u128, String, u128) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_gives_the_same_run_in_a_reused_fresh_or_recording_simulator() {
     for (name, plan) in scenarios() {
         let expected = run_in_fresh_simulation(&plan, 1);

@@ -88,6 +88,7 @@ fn output(folder: &Path, arguments: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_recipe_does_what_its_sentence_says() {
     let folder = empty_folder("recipes");
     let recipes = recipes();

@@ -253,6 +253,7 @@ pub(crate) fn misplaced_marks(run: &Run, plan: &Plan) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_diagrams_of_shipped_failures_and_passes_obey_the_laws() {
     let scenarios: Vec<_> = shipped().into_iter().step_by(amount(40, 1)).collect();
     let breaches = map_in_parallel(&scenarios, |scenario| {

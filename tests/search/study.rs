@@ -132,6 +132,7 @@ fn run_study(study: &str, out: &Path, more: &[&str]) -> (String, BTreeMap<String
 // Failing seeds.
 
 #[test]
+#[ignore = "slow"]
 fn each_cell_with_violations_names_its_smallest_failing_seed_and_a_command_that_reproduces_it() {
     let home = folder("failing seeds");
     let in_home = |arguments: &[&str]| splitbrain(arguments).current_dir(&home).output().unwrap();

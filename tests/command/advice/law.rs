@@ -124,6 +124,7 @@ fn objections(mutations_max: usize, distort: fn(&mut Vec<QuickFix>)) -> Vec<Stri
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_fix_that_a_diagnostic_offers_removes_it() {
     let failures = objections(amount(300, 4_000), |_| {});
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));

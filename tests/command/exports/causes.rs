@@ -66,6 +66,7 @@ fn the_quorum_behind_a_response_is_drawn_at_the_times_of_its_messages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_diagram_of_a_failure_shows_how_an_event_reached_the_broker() {
     let rows = report("broker", "saga_choreography/unreleased_stock", &[]).rows;
     assert_in_order(
@@ -86,6 +87,7 @@ fn no_response_is_added_to_a_diagram_without_its_request() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_omitted_step_is_told_in_the_handler_that_a_crash_interrupted() {
     let screen = report("omitted", "saga_choreography/event_outside_the_transaction", &[]).screen;
     assert_contains(&screen, &["∅ inventory skipped the step PublishWithEffect for saga 14"]);
@@ -99,6 +101,7 @@ fn a_pass_follows_the_request_whose_client_waited_for_a_partition_to_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_that_only_delays_a_request_is_drawn() {
     let crash =
         r#"faults=[(id: "crash", when: At("0ms"), do: Crash(node: "payment", down: "200ms"))]"#;

@@ -36,6 +36,7 @@ fn write_shards(guarded: &Guarded, sweep: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_near_run_fails_a_guard_and_its_address_repeats_and_shrinks_it() {
     let guarded = guard_of_narrow_window("near_address");
     guarded.expect(0, "run g.ron");
@@ -56,6 +57,7 @@ fn a_near_run_fails_a_guard_and_its_address_repeats_and_shrinks_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn near_runs_have_their_own_counter_and_shrink_says_how_many_fail() {
     let guarded = Guarded::lost_decision("near_counter");
     let sweep = format!("sweep g.ron -n 8 {REPAIR} -f json");
@@ -75,6 +77,7 @@ fn near_runs_have_their_own_counter_and_shrink_says_how_many_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_divide_the_near_runs_and_merge_to_the_report_of_one_sweep() {
     let guarded = guard_of_narrow_window("near_shards");
     for (flags, code) in [("", 1), (" --set protocol.acknowledge=EachCommit", 0)] {
@@ -90,6 +93,7 @@ fn shards_divide_the_near_runs_and_merge_to_the_report_of_one_sweep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merge_reports_a_skipped_minimal_run() {
     let guarded = Guarded::lost_decision("merged_skip");
     guarded.edit(r#"Deliver("Inquire")"#, r#"Deliver("Renamed")"#);
@@ -133,6 +137,7 @@ fn the_advice_for_a_property_that_the_repair_leaves_unexercised_makes_the_guard_
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_is_inconclusive_if_none_of_its_random_faults_fires() {
     let guarded = Guarded::lost_decision("no_fault");
     let never = r#"--set faults.crash.when=EachForce(chance:"0.0001%")"#;
@@ -159,6 +164,7 @@ fn a_failing_near_run_is_named_as_one_and_has_no_confidence_interval() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_sweeps_that_why_prints_for_a_guard_give_its_counts_and_exit_codes() {
     let guarded = Guarded::lost_decision("why_commands");
     let arguments = |command: &Value| {

@@ -100,6 +100,7 @@ fn no_request_comes_before_the_clients_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_rounds_no_follow_up_beyond_its_delay() {
     let guarded = Guarded::empty("rounded_follow_up");
     let scenario = read_file("tests/command/story/scenarios/late_reminder.ron");

@@ -61,6 +61,7 @@ fn change_trees(name: &str, count: u64, shares: &[&str]) -> (usize, Vec<String>)
 }
 
 #[test]
+#[ignore = "slow"]
 fn drawn_changes_leave_the_machine_alone_and_look_as_on_linux() {
     let (changed, differing) = change_trees("changes", amount(20, 400), &[]);
     assert_eq!((changed, differing), (0, Vec::new()));

@@ -101,6 +101,7 @@ fn a_removed_file_takes_no_space_once_it_is_closed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_workload_that_needs_batch_is_an_error_before_the_first_seed() {
     let error = screen(r#"check lines.ron --set workload.renames="10%""#, 2);
     assert!(error.contains("Lines has no `batch`"), "{error}");

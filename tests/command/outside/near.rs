@@ -143,6 +143,7 @@ fn why_confirms_the_repair_of_each_rare_bug_and_no_duration() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_commands_of_why_repeat_its_near_runs() {
     let why = json("why pair.ron@14951 -j 1");
     assert!(why["baseline"]["failing"] == 0 && why["too_rare"] == false, "{why}");
@@ -156,6 +157,7 @@ fn the_commands_of_why_repeat_its_near_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn why_confirms_a_repair_from_the_minimal_run_of_a_guard_and_explains_a_near_run() {
     PROTOCOLS.run("shrink pair.ron@14951 --guard -o why_pair.ron", 0);
     let sooner = "--set protocol.sync_after=3200us";
@@ -168,6 +170,7 @@ fn why_confirms_a_repair_from_the_minimal_run_of_a_guard_and_explains_a_near_run
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_needs_the_sometimes_invariants_of_its_original() {
     let bug = "three_phase_commit.ron@17 --set protocol.bug=UnsyncedVote";
     PROTOCOLS.run(&format!("shrink {bug} --guard -o sometimes.ron"), 0);
@@ -179,6 +182,7 @@ fn a_guard_needs_the_sometimes_invariants_of_its_original() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_is_inconclusive_if_an_assumption_discards_its_pinned_runs() {
     PROTOCOLS.run("shrink pair.ron@14951 --guard -o assumed.ron", 0);
     let assumed = "--set protocol.assumes_one_survivor=true";

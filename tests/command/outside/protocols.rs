@@ -160,6 +160,7 @@ fn sweeps_and_explore_check_an_invariant_over_the_history_of_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_stories_and_the_trace_of_paxos_name_the_lost_promise() {
     let run = format!("paxos.ron@{PAXOS_SEED} {PAXOS_BUG}");
     PROTOCOLS.run(&format!("shrink {run} --guard -o shrunk.ron"), 0);

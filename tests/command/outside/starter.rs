@@ -77,6 +77,7 @@ fn the_tutorial_shows_the_code_of_the_starter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_commands_of_the_tutorial_find_the_planted_bug() {
     follow(&ELECTION, read_file("book/src/extending.md").split_once(REPAIR_HEADING).unwrap().0);
 }

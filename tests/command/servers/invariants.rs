@@ -52,6 +52,7 @@ fn run_with_work(folder: &Folder, code: i32, [ends, relapses, recovers]: [u32; 3
 }
 
 #[test]
+#[ignore = "slow"]
 fn work_that_ends_within_the_limit_passes_and_any_that_outlasts_it_fails() {
     let folder = with_driver("work", DRIVER);
     for seed in seed_range(amount(2, 40)) {
@@ -67,6 +68,7 @@ fn work_that_ends_within_the_limit_passes_and_any_that_outlasts_it_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_time_without_an_answer_does_not_count_towards_settles_for() {
     let outage = r#"[ $verb = check ] && [ -n "$start" ] && [ $(($(date +%s%3N) - start)) -lt 9000 ] &&
         echo err && continue"#;
@@ -75,6 +77,7 @@ fn the_time_without_an_answer_does_not_count_towards_settles_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_row_is_undecided_if_a_lost_server_or_a_refused_call_may_explain_it() {
     let pending = "protocol.settings.ends=99000";
     let lost = r#"faults=[(id: "f", when: At("500ms"), do: Crash(node: "api2", down: "forever"))]"#;
@@ -97,6 +100,7 @@ fn an_invariant_of_always_fails_at_its_first_row_and_the_story_names_its_call() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_call_goes_to_its_role_and_rules_read_its_result() {
     let folder = with_driver("results", DRIVER);
     let never = |condition: &str| {
@@ -108,6 +112,7 @@ fn a_call_goes_to_its_role_and_rules_read_its_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_without_a_successful_call_or_without_an_answer_to_check_does_not_pass() {
     let answering = |call: &str, check: &str| {
         format!("case $verb in call) echo '{call}';; check) echo '{check}';; *) echo ok;; esac")

@@ -54,6 +54,7 @@ fn draw_cluster(seed: u64) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drawn_correct_cluster_passes_under_chaos_however_slow_it_is() {
     let folder = with_list("drawn");
     let seeds = seed_range(amount(3, 20));

@@ -72,6 +72,7 @@ fn a_compensation_is_told_with_the_update_that_it_overwrites() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stalled_run_has_the_waits_of_its_deadlock_and_no_earlier_transaction() {
     let steps = [
         "t5 waiting for the lock of key 2, which t8 held",

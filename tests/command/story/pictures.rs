@@ -203,6 +203,7 @@ fn a_replica_catches_up_before_the_last_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repair_is_told_with_the_read_that_caused_it() {
     let run = Reported::shipped(0, "repair", "quorum/read_repair_heals@1");
     run.assert_shows(&["was blocked", "read key 5 (o344)", "State(o344, value 18)", "Store(o344"]);

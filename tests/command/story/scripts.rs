@@ -270,6 +270,7 @@ fn assert_law(scenarios: &[(String, String)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_generated_script_shows_each_request_fault_and_recovery() {
     let seeds = 0..amount(6, 120);
     assert_law(

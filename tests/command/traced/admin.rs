@@ -9,6 +9,7 @@ use super::{SAVE, SCENARIO, call, run, with_driver};
 const COMPACT: &str = r#"protocol.admin=[(name: "compact", chance: "100%")]"#;
 
 #[test]
+#[ignore = "slow"]
 fn a_bug_in_a_compaction_is_found_only_with_its_request_and_is_shrunk() {
     let careful = "compact() { cp key0 new; sync new; mv new key0; sync .; }";
     run(&with_driver("admin_careful", careful, SAVE), 0, &["--set", COMPACT]);

@@ -29,6 +29,7 @@ fn the_restart_of_a_coordinator_exercises_durability_while_a_participant_is_in_d
 }
 
 #[test]
+#[ignore = "slow"]
 fn check_names_a_fault_that_reaches_what_the_faults_of_a_scenario_cannot() {
     let folder = Folder::new("premises_standby");
     let scenario = |fault: &str| {

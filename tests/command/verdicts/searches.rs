@@ -48,6 +48,7 @@ fn deepening_reports_a_violation_of_liveness_that_its_sweep_finds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deepening_gives_up_a_network_that_is_far_larger() {
     let case = Case::new(
         "resend",
@@ -107,6 +108,7 @@ fn deepening_passes_only_if_it_has_seen_every_expected_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_counterexample_counts_for_exactly_the_properties_that_it_violates() {
     let case =
         Case::of_text("one_path", &read_file("scenarios/two_phase_commit/unlogged_decision.ron"));

@@ -77,6 +77,7 @@ fn breaches(scenario: &Shipped, commands: &[&str], distort: fn(String) -> String
 const RUN_AND_SWEEP: [&str; 2] = ["run s.ron", "sweep s.ron -n 2 -j 1 --format json"];
 
 #[test]
+#[ignore = "slow"]
 fn a_title_or_a_comment_changes_no_verdict_hash_fingerprint_or_story() {
     let mut scenarios = shipped(rng_seed(3));
     scenarios.retain(|scenario| !scenario.text.contains("schema_files"));

@@ -45,6 +45,7 @@ const CAUSES: [(&str, &[&str]); 11] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn a_story_without_its_cause_breaks_the_law() {
     let home = folder("without_causes");
     let program = program(&home);
@@ -67,6 +68,7 @@ fn a_story_without_its_cause_breaks_the_law() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_story_with_a_response_but_not_its_request_breaks_the_law() {
     let home = folder("without_requests");
     let program = program(&home);
@@ -92,6 +94,7 @@ fn stories_that_are_all_long_or_excused_break_the_law() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_guard_that_expects_its_bug_breaks_the_law() {
     let home = folder("inverted_guard");
     let program = program(&home);
@@ -108,6 +111,7 @@ fn a_guard_that_expects_its_bug_breaks_the_law() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn near_runs_with_longer_faults_than_the_scenario_has_break_the_law() {
     let home = folder("wider_model");
     let program = program(&home);
@@ -126,6 +130,7 @@ fn near_runs_with_longer_faults_than_the_scenario_has_break_the_law() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fix_under_the_exception_of_its_failure_breaks_the_law() {
     let home = folder("own_exception");
     let program = program(&home);

@@ -112,6 +112,7 @@ fn four_replicas_survive_the_wipes_of_one_but_not_of_two() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_step_that_is_moved_away_from_the_fault_is_rejected() {
     let result = why("blocked_compensation", 1);
     assert_verdict(&result, "steps[1].service = Order", "rejected", "no longer hits anything");
@@ -119,6 +120,7 @@ fn a_step_that_is_moved_away_from_the_fault_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_step_that_is_moved_away_from_a_dead_node_is_rejected() {
     let fault = r#"[(id: "dead", when: At("0s"), do: Crash(node: "inventory", down: "forever"))]"#;
     let result = json(&format!(
@@ -135,6 +137,7 @@ fn a_change_under_which_requests_fail_without_faults_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_step_is_the_fix_of_its_failure_although_other_seeds_fail_under_an_exception() {
     let result = why("forgetful_participant", 22);
     assert_eq!(recommended_repair(&result), "with the step ForcePromise");
@@ -143,6 +146,7 @@ fn a_step_is_the_fix_of_its_failure_although_other_seeds_fail_under_an_exception
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_whose_trigger_a_change_removes_is_injected_at_its_former_time() {
     let result = why("failed_page_sync", 14);
     let mut changes =

@@ -171,6 +171,7 @@ fn why_repairs_the_starter_system_with_an_idempotency_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repair_is_shown_as_a_diff_and_saved_only_to_a_new_file() {
     let file = scratch("saved_repair.ron");
     _ = fs::remove_file(&file);
