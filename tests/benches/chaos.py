@@ -114,30 +114,21 @@ BUGS = [
         setting("reads=linearizable"),
     ),
     Bug(
-        "redis_everysec",
-        SERVERS / "redis/single.ron",
-        24,
-        NO_ZEROES,
-        setting("appendfsync=always"),
+        "redis_everysec", SERVERS / "redis/single.ron", 24, NO_ZEROES, setting("appendfsync=always")
     ),
     set_aside(
         Bug(
             "starter_with_calls",
             TEMPLATES / "servers_calls/saga.ron",
             36,
-            repairing_edit=(
-                "services.py",
-                {"kind text)": "kind text, unique (id, kind))"},
-            ),
+            repairing_edit=("services.py", {"kind text)": "kind text, unique (id, kind))"}),
         )
     ),
     set_aside(store_bug("early_rename")),
     set_aside(store_bug("false_refusal")),
     set_aside(
         store_bug(
-            "local_reads",
-            'workload=Registers(clients: 2, think: "50ms")',
-            "checks=[Linearizable]",
+            "local_reads", 'workload=Registers(clients: 2, think: "50ms")', "checks=[Linearizable]"
         )
     ),
     set_aside(
@@ -185,25 +176,13 @@ def sweep(program: Path, bug: Bug, arguments: argparse.Namespace) -> Result:
     sets = bug.sets + (bug.repairing_sets if arguments.repaired else ())
     with tempfile.TemporaryDirectory() as folder:
         scenario = prepare(bug, arguments.repaired, Path(folder))
-        command = [
-            str(program),
-            "sweep",
-            scenario.name,
-            "--chaos",
-            "-j1",
-            "--format=json",
-        ]
+        command = [str(program), "sweep", scenario.name, "--chaos", "-j1", "--format=json"]
         command += [f"--start={arguments.start}", f"-n{arguments.seeds or bug.seeds}"]
         command += [f"--out={folder}", *(f"--set={assignment}" for assignment in sets)]
-        command += [
-            "--program",
-            "sh node.sh" if bug.scenario else f"'{arguments.store}'",
-        ]
+        command += ["--program", "sh node.sh" if bug.scenario else f"'{arguments.store}'"]
         with (Path(folder) / "sweep.json").open("w+") as output:
             environment = os.environ | {"PATH": path}
-            process = subprocess.Popen(
-                command, cwd=scenario.parent, env=environment, stdout=output
-            )
+            process = subprocess.Popen(command, cwd=scenario.parent, env=environment, stdout=output)
             _, _, usage = os.wait4(process.pid, 0)
             output.seek(0)
             (summary,) = json.load(output)
@@ -230,9 +209,7 @@ def print_row(bug: Bug, results: Sequence[Result]) -> None:
 def print_gain(label: str, gains: Sequence[float]) -> None:
     if gains:
         mean, lowest = geometric_mean(gains), min(gains)
-        print(
-            f"{label}: {mean:.2f} times the failures per CPU second, and at least {lowest:.2f}"
-        )
+        print(f"{label}: {mean:.2f} times the failures per CPU second, and at least {lowest:.2f}")
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -253,9 +230,7 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> None:
     arguments = parse_arguments()
-    programs = [arguments.program] + (
-        [arguments.baseline] if arguments.baseline else []
-    )
+    programs = [arguments.program] + ([arguments.baseline] if arguments.baseline else [])
     bugs = [bug for bug in BUGS if arguments.only is None or bug.name in arguments.only]
     columns = f"{'failing':>10}{'discarded':>9}{'CPU s':>8}{'per failure':>12}"
     print(f"{'bug (* set aside)':<23}{columns * len(programs)}")
@@ -268,9 +243,7 @@ def main() -> None:
         print_row(bug, results)
         alarms += results[0].failing
         for baseline in results[1:]:
-            gains.append(
-                (bug, baseline.seconds_per_failure() / results[0].seconds_per_failure())
-            )
+            gains.append((bug, baseline.seconds_per_failure() / results[0].seconds_per_failure()))
     if arguments.repaired:
         sys.exit(f"{alarms} seeds of repaired programs have failed" if alarms else None)
     print_gain("all bugs", [gain for _, gain in gains])
