@@ -146,7 +146,7 @@ impl Core {
         }
     }
 
-    /// Keeps an effect that a trigger can follow, for `shrink`.
+    /// Keeps an effect that a trigger can follow, for `shrink` and for stories.
     fn record_host_effect(&mut self, node: NodeId, kind: HostEffectKind, topic: Topic) {
         if self.observer.trace().is_recording_all() {
             let effect = HostEffect { at: self.now(), node, kind, topic };

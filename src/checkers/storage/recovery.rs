@@ -55,7 +55,7 @@ const ARIES: &str = "Mohan and others 1992, ARIES";
 const MISPLACED_WRITE: &str = "a write was logged at a position that does not continue the log \
     (see recovery.prefix), so it is open whether a recovery has kept it";
 const AMBIGUOUS_RESPONSE: &str = "a recovery has lost a write that a former primary had logged \
-    too, and it is open which of the two nodes answered the client";
+    too, and it is unknown which of the two nodes answered the client";
 
 /// The check's registry entry.
 pub(crate) const ENTRY: CheckEntry = CheckEntry {
@@ -125,7 +125,7 @@ struct Recovery {
     /// The first violation of each property.
     violations: [Option<Witness>; 5],
     exercised: [u64; 5],
-    /// Why it is open whether a recovery has lost a write of each property.
+    /// Why it is unknown whether a recovery has lost a write of each property.
     doubts: [Option<&'static str>; 5],
 }
 

@@ -179,8 +179,8 @@ impl Checker for Isolation {
         };
         if let Some(txn) = self.txn_log.revived {
             return inconclusive(format!(
-                "a node committed {txn} after it had aborted it, so it is open which of its writes \
-                 are applied; see atomic_commit.stability"
+                "a node committed {txn} after it had aborted it, so it is unknown which of its \
+                 writes are applied; see atomic_commit.stability"
             ));
         }
         let log = self.txn_log.to_history(&keys);

@@ -141,7 +141,8 @@ fn excerpt(lines: &[&OutputLine], from: usize) -> Vec<(Time, String)> {
 }
 
 /// Returns the index of the first recent line with a fatal word. Without one, the last cause of a Java
-/// exception counts, or else the first of the last series of errors, if the output ends with an error or with a stack trace.
+/// exception counts, or else the first of the last series of errors. Both need output that ends with an
+/// error or with a stack trace.
 fn complaint(lines: &[&OutputLine], now: Time) -> Option<usize> {
     let start = lines.partition_point(|line| !line.is_recent(now));
     let kinds: Vec<LineKind> = lines[start..].iter().map(|line| line.kind).collect();
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cause_of_an_exception_is_a_better_reason_than_the_farewell() {
+    fn the_cause_of_an_exception_is_a_better_reason_than_the_last_error() {
         let trace = "2 RuntimeException\n2 Caused by: IOException: torn\n2 \tat Log.read";
         let output = format!("{trace}\n2 INFO audit is off\n2 ERROR Exiting with code 1");
         assert_eq!(reason(&output), "Caused by: IOException: torn");

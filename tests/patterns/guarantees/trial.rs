@@ -125,6 +125,7 @@ impl Outcome {
                 // It follows a violation of that property, which is judged by itself.
                 Verdict::Unknown(why) if why.contains("see recovery.prefix") => continue,
                 Verdict::Unknown(why) if why.contains("see atomic_commit.") => continue,
+                // The checker events do not say which node has answered a client.
                 Verdict::Unknown(why) if why.contains("a former primary") => continue,
                 Verdict::Unknown(why) => format!("unknown: {why}"),
                 Verdict::Holds | Verdict::NotExercised => continue,

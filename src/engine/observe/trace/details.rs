@@ -86,7 +86,7 @@ pub(crate) struct RunDetails {
     pub(crate) error_output: Vec<(EventId, NodeId, String)>,
     /// What the hosts of a cluster have done, in order.
     pub(crate) host_notes: Vec<HostNote>,
-    /// In the order of their times.
+    /// The segments and steps of a cluster's servers, in order.
     pub(crate) host_effects: Vec<HostEffect>,
     /// The short texts that the protocol gives its payloads, by event.
     pub(crate) captions: Vec<(EventId, String)>,
