@@ -43,7 +43,7 @@ guards_lost_write() {
     guard=$(mktemp -d)/guard.ron
     PATH=$old_etcd:$PATH fails writes_kept 20 single.ron --max-failures 1
     seed=$(sed -n 's/^next .*single.ron@\([0-9]*\).*/\1/p' <<<"$output")
-    PATH=$old_etcd:$PATH expect 0 'to 2 faults, 1 request' shrink "single.ron@$seed" --chaos --guard -o "$guard"
+    PATH=$old_etcd:$PATH expect 0 'shrunk    to 2 faults' shrink "single.ron@$seed" --chaos --guard -o "$guard"
     PATH=$old_etcd:$PATH expect 1 'had answered ok, but a write to' sweep "$guard"
     expect 0 'its minimal run passes' sweep "$guard" -n "$seeds"
     rm -r "${guard%/*}"
@@ -73,7 +73,7 @@ cd "$here/etcd"
 passes cluster.ron
 passes items.ron
 fails linearizable 10 cluster.ron --set protocol.settings.reads=serializable --max-failures 1
-expect 0 'a stale read' run leader.ron
+expect 0 'VIOLATED  linearizable' run leader.ron
 passes single.ron
 guards_lost_write
 passes replace.ron

@@ -8,14 +8,18 @@ from contextlib import closing
 import psycopg2
 
 OPTIONS = "user=postgres sslmode=disable gssencmode=disable"
-APPEND = """insert into lists values (%s, array[%s])
-    on conflict (key) do update set items = lists.items || excluded.items"""
-STATEMENTS = {"append": APPEND, "read": "select (select items from lists where key = %s)"}
+# Predicate locks cover whole index pages, so in a single table their false conflicts hide real ones.
+TABLES = [f"lists{number}" for number in range(5)]
+CREATE = "create table if not exists {} (key text primary key, items text[])"
+APPEND = """insert into {} as old values (%s, array[%s])
+    on conflict (key) do update set items = old.items || excluded.items"""
+STATEMENTS = {"append": APPEND, "read": "select (select items from {} where key = %s)"}
 connection = None
 
 
 def run(cursor, step):
-    cursor.execute(STATEMENTS[step[0]], step[1:])
+    table = TABLES[ord(step[1][-1]) % len(TABLES)]
+    cursor.execute(STATEMENTS[step[0]].format(table), step[1:])
     return [*step, *cursor.fetchone()] if cursor.description else step
 
 
@@ -27,9 +31,7 @@ for line in sys.stdin:
             connection.isolation_level = os.environ["SPLITBRAIN_SETTING_ISOLATION"]
         with connection, closing(connection.cursor()) as cursor:
             if verb == "setup":
-                cursor.execute(
-                    "create table if not exists lists (key text primary key, items text[])"
-                )
+                cursor.execute(";".join(map(CREATE.format, TABLES)))
             steps = [run(cursor, step) for step in json.loads(rest[0])] if rest else []
         print("ok", json.dumps(steps), flush=True)
     except psycopg2.extensions.TransactionRollbackError as error:

@@ -5,6 +5,10 @@ here=$(dirname "$0")
 if [ "$SPLITBRAIN_ROLE" = driver ]; then
     exec python3 "$here/${SPLITBRAIN_SETTING_ISOLATION:+lists_}driver.py"
 fi
+if [ "$SPLITBRAIN_NODES" = pg1 ]; then
+    # With the default of a second, the clients would spend most of a run in deadlocks.
+    exec "$here/server.sh" -c deadlock_timeout=20ms
+fi
 if [ -z "$SPLITBRAIN_PREPARE" ] && [ "$SPLITBRAIN_NUMBER" != 1 ]; then
     : > "$SPLITBRAIN_DATA/pg/standby.signal"
 fi
