@@ -348,3 +348,42 @@ main(Ledger)
     assert_eq!(why["unvaried"], serde_json::json!(["settings.ttl_ms"]));
     assert!(!answer.contains("with no settings"), "{answer}");
 }
+
+#[test]
+#[ignore = "needs Python"]
+fn a_story_tells_each_event_that_a_rule_cites_once() {
+    let project = Project::new("cited_once", &[]);
+    project.folder.write(
+        "node.py",
+        r#"
+from splitbrain import Node, main, on_record, on_request
+
+class Store(Node):
+    events = {"applied": ["op"]}
+
+    @on_request
+    def add(self):
+        self.log.force("stored")
+
+    @on_record
+    def stored(self):
+        self.emit("applied", op=1)
+
+main(Store)
+"#,
+    );
+    project.folder.write(
+        "s.ron",
+        r#"Scenario(
+            title: "t",
+            protocol: Process(nodes: 1),
+            workload: Calls([(to: "add", rate: "20/s", until: "1s")]),
+            checks: [Rules({"once": AtMostOnce(event: "applied", per: "op")})],
+            run: (for: "2s"),
+        )"#,
+    );
+
+    let story = project.expect(1, "run s.ron");
+
+    assert_eq!(story.matches(" applied (op 1)").count(), 2, "{story}");
+}

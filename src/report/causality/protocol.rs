@@ -183,6 +183,16 @@ impl<'a> ProtocolGraph<'a> {
         (slice, method)
     }
 
+    /// Returns whether a fact is the only one of an event that a citation already tells.
+    pub(crate) fn is_cited_as_event(&self, statement: &Statement<'_>) -> bool {
+        let event_of = |it: &Statement<'_>| self.run.signals[it.signal].event;
+        let event = event_of(statement);
+        let is_cited = self.cited.iter().any(|cited| {
+            matches!(*cited, Vertex::Citation(index) if self.witness.citations[index].event == event)
+        });
+        is_cited && self.turns.statements.iter().filter(|it| event_of(it) == event).count() == 1
+    }
+
     pub(crate) const fn is_sliced(&self) -> bool {
         self.sliced.is_ok()
     }

@@ -123,7 +123,13 @@ impl<'a> ProtocolSlice<'a> {
                 }
                 candidate
             }
-            Vertex::Fact(signal) => self.fact(path, graph.statement(signal)),
+            Vertex::Fact(signal) => {
+                let statement = graph.statement(signal);
+                if self.is_of_rule() && graph.is_cited_as_event(statement) {
+                    return None;
+                }
+                self.fact(path, statement)
+            }
             Vertex::Forgotten(signal) => told(self.forgotten_step(graph.statement(signal))?),
             Vertex::Unsynced(signal) => told(self.unsynced_step(graph.statement(signal))?),
             Vertex::Citation(index) => told(self.cited_step(&graph.witness.citations[index])),
@@ -155,9 +161,13 @@ impl<'a> ProtocolSlice<'a> {
         Some(candidate)
     }
 
+    fn is_of_rule(&self) -> bool {
+        self.property.starts_with("rules.")
+    }
+
     /// A rule cites an event by its name, and a checker by a predicate.
     fn cited_step(&self, citation: &Citation) -> Step {
-        let is_name = self.property.starts_with("rules.") && citation.node.is_some();
+        let is_name = self.is_of_rule() && citation.node.is_some();
         let verb = if is_name { "emitted " } else { "" };
         self.wording
             .cited_step(&Citation { says: format!("{verb}{}", citation.says), ..citation.clone() })
