@@ -134,6 +134,8 @@ fn explain_finds_a_setting_by_name_and_by_path() {
     }
     let value = succeeds(&["explain", "Drop"]);
     assert!(value.contains("protocol.broker.unread: Drop  (Outbox)"), "{value}");
+    let rule = succeeds(&["explain", "LeadsTo"]);
+    assert!(rule.contains("any_of: The events that meet"), "{rule}");
     // The page of a term that is also a setting links to that setting.
     assert!(succeeds(&["explain", "slow"]).contains("`splitbrain explain protocol.slow`"));
 }

@@ -344,10 +344,7 @@ fn choice_pages(topic: &str, kind: &str, all: &[VariantSchema]) -> Option<String
 fn choice_page(choice: &VariantSchema, kind: &str) -> String {
     let name = settings::signature(choice);
     let meaning = paragraph(choice.meaning, "");
-    let parameters = match settings::describe_parameters(choice) {
-        parameters if parameters.is_empty() => parameters,
-        parameters => format!("\nSettings:\n{parameters}"),
-    };
+    let parameters = settings::parameter_section(choice);
     format!("{name} ({kind})\n\n{meaning}\n{parameters}")
 }
 

@@ -80,19 +80,23 @@ pub(super) fn variant_page(registry: &Registry, topic: &str) -> Option<String> {
     let mut values = build_index(registry).values;
     values.retain(|value| names_match(value.choice.name, topic));
     let name = values.first()?.choice.name;
-    let mut meanings: Vec<(&str, Vec<String>)> = Vec::new();
+    let mut meanings: Vec<(&VariantSchema, Vec<String>)> = Vec::new();
     for IndexedVariant { choice, path, owner } in &values {
         let owner = if owner.is_empty() { String::new() } else { format!("  ({owner})") };
         let line = format!("  {}: {}{owner}\n", path.join("."), settings::signature(choice));
-        match meanings.iter_mut().find(|(known, _)| *known == choice.meaning) {
+        match meanings.iter_mut().find(|(known, _)| known.meaning == choice.meaning) {
             Some((_, lines)) if lines.contains(&line) => {}
             Some((_, lines)) => lines.push(line),
-            None => meanings.push((choice.meaning, vec![line])),
+            None => meanings.push((choice, vec![line])),
         }
     }
-    let one = |(meaning, lines): &(&str, Vec<String>)| {
+    let one = |(choice, lines): &(&VariantSchema, Vec<String>)| {
         let shown: String = lines.iter().take(PATHS_MAX).map(String::as_str).collect();
-        format!("\n{}\n{shown}", paragraph(meaning, ""))
+        format!(
+            "\n{}\n{shown}{}",
+            paragraph(choice.meaning, ""),
+            settings::parameter_section(choice)
+        )
     };
     let pages: String = meanings.iter().take(PATHS_MAX).map(one).collect();
     Some(format!("{name} (a value of a setting)\n{pages}"))

@@ -38,6 +38,14 @@ pub(super) fn describe_parameters(choice: &VariantSchema) -> String {
     describe_schema(choice.holds, "  ")
 }
 
+/// Returns the section of a page that has a variant's parameters, or nothing if it has none.
+pub(super) fn parameter_section(choice: &VariantSchema) -> String {
+    match describe_parameters(choice) {
+        parameters if parameters.is_empty() => parameters,
+        parameters => format!("\nSettings:\n{parameters}"),
+    }
+}
+
 /// Describes the variants or fields of a schema, one per line.
 pub(super) fn describe_schema(form: SettingsSchema, margin: &str) -> String {
     let defaults = Defaults::default();
