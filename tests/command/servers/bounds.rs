@@ -88,3 +88,34 @@ fn a_full_temporary_folder_is_an_error_whatever_the_server_makes_of_it() {
         assert_contains(&screen, &["has run out of space in the temporary folder", "`TMPDIR`"]);
     }
 }
+
+#[test]
+fn a_note_names_a_shim_that_the_boots_run() {
+    let folder = with_scripts("shim", "exec sh shims/server", REMEMBER);
+    std::fs::create_dir(folder.0.join("shims")).unwrap();
+    folder.write("shims/server", IDLE);
+    assert_contains(&run(&folder, 0, &[]), &["note: boots run the shim", "shims/server"]);
+
+    let plain = with_scripts("no_shim", IDLE, REMEMBER);
+    assert!(!run(&plain, 0, &[]).contains("the shim"));
+}
+
+/// Some boots must keep short sleeps, or a race that needs one could never be found.
+#[test]
+#[ignore = "slow"]
+fn a_short_sleep_lasts_a_millisecond_in_most_boots_but_not_in_all() {
+    let server = format!(
+        "start=$(date +%s%N); sleep 0.00001; end=$(date +%s%N); \
+         [ $((end - start)) -lt 1000000 ] && echo slept briefly || echo slept long; {IDLE}"
+    );
+    let folder = with_scripts("short_sleeps", &server, REMEMBER);
+    let (mut brief, mut long) = (0, 0);
+    for seed in 1..=4 {
+        let address = format!("s.ron@{seed}");
+        let flags = ["--trace", "--set=protocol.roles.db=31", "--program", "sh node.sh"];
+        let trace = traced::call(&folder, 0, &[&["run", &address], &flags[..]].concat());
+        brief += trace.matches("slept briefly").count();
+        long += trace.matches("slept long").count();
+    }
+    assert!(0 < brief && 4 * brief < long, "{brief} brief and {long} long sleeps");
+}

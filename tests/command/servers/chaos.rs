@@ -117,6 +117,20 @@ fn an_exempt_role_gets_no_fault() {
 
 #[test]
 #[ignore = "slow"]
+fn an_exempt_role_loses_none_of_its_segments() {
+    let cluster = Cluster::new("exempt_segments", (2, "none"), ITEMS, "");
+    cluster.replace("s.ron", r#"{"store": 2}"#, r#"{"store": 2, "idle": 1}, serving: ["store"]"#);
+    let loses_segments_without = |role| {
+        let chaos = format!("chaos=(loss: true, exempt: [\"{role}\"])");
+        fired_faults(&cluster.sweep(0, &["-n24", "--set", &chaos])).contains("chaos_loss")
+    };
+
+    assert!(loses_segments_without("idle"));
+    assert!(!loses_segments_without("store"));
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_seed_of_chaos_has_the_whole_quiet_tail() {
     let cluster = Cluster::new("tail", (1, "none"), ITEMS, "");
     cluster.replace("s.ron", r#"for: "2s""#, r#"for: "12s", quiet_tail: "10s""#);

@@ -12,24 +12,37 @@ fn a_sweep_has_fifty_seeds_and_shards_share_them() {
     assert_contains(&screen, &["seeds 1 to 50, 13 of 50 blocks"]);
 }
 
-#[test]
-#[ignore = "slow"]
-fn merged_shards_say_what_the_whole_sweep_has_seen() {
-    let cluster = Cluster::new("shards", (2, "none"), ITEMS, "");
+/// Returns an entry of a sweep's screen, and checks that the merge of two shards has the same.
+fn merged_entry(bug: &str, code: i32, label: &str) -> String {
+    let cluster = Cluster::new(&format!("shards_{bug}"), (2, bug), ITEMS, "");
     let program = format!("'{}'", STORE.display());
     let sweep = ["sweep", "s.ron", "--chaos", "-n5", "--program", &program];
     for shard in ["1", "2"] {
         let flags = ["-f", "jsonl", "--partition", &format!("slice:{shard}/2")];
-        cluster
-            .0
-            .write(&format!("{shard}.jsonl"), &cluster.0.expect(0, &[&sweep[..], &flags].concat()));
+        let output = cluster.0.command(&[&sweep[..], &flags].concat()).output().unwrap();
+        cluster.0.write(&format!("{shard}.jsonl"), &String::from_utf8(output.stdout).unwrap());
     }
-    let seen = |screen: String| {
-        screen.lines().skip_while(|it| !it.starts_with("seen")).take(2).collect::<String>()
+    let entry = |screen: String| {
+        let mut lines = screen.lines().skip_while(|it| !it.starts_with(label));
+        let first = lines.next().unwrap_or_default().to_owned();
+        first + &lines.take_while(|it| it.starts_with(' ')).collect::<String>()
     };
-    let whole = seen(cluster.0.expect(0, &sweep));
-    assert_contains(&whole, &["successful requests", "`maintenance` in 0 of 5 seeds"]);
-    assert_eq!(seen(cluster.0.expect(0, &["merge", "1.jsonl", "2.jsonl"])), whole);
+    let whole = entry(cluster.0.expect(code, &sweep));
+    assert_eq!(entry(cluster.0.expect(code, &["merge", "1.jsonl", "2.jsonl"])), whole);
+    whole
+}
+
+#[test]
+#[ignore = "slow"]
+fn merged_shards_say_what_the_whole_sweep_has_seen() {
+    let seen = merged_entry("none", 0, "seen");
+    assert_contains(&seen, &["successful requests", "`maintenance` in 0 of 5 seeds"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn merged_shards_count_the_failures_of_each_kind_of_seed() {
+    assert_contains(&merged_entry("no_sync", 1, "kinds"), &["with aimed crashes failed"]);
 }
 
 #[test]
