@@ -337,8 +337,11 @@ impl Drop for Browser {
             // The test has failed already; a driver that is gone must not hide why.
             _ = TcpStream::connect(("127.0.0.1", self.port)).and_then(|mut socket| {
                 socket.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-                let session = &self.session;
-                write!(socket, "DELETE /session/{session} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")?;
+                let Self { session, port, .. } = self;
+                write!(
+                    socket,
+                    "DELETE /session/{session} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n\r\n"
+                )?;
                 socket.read_exact(&mut [0])
             });
         }

@@ -99,11 +99,15 @@ fn the_law_fails_if_the_page_or_the_download_still_expects_the_violation() {
             tally.apply_each_change(page, "mutant");
             tally.violations
         };
-        let of_run = format!("(it, options) => send({{...it, text: it.text.{STALE}}}, options)");
-        assert_caught(&violations(&|| page.intercept(&of_run)), "the page says");
+        // In Firefox, a test's script has globals and modules of its own, so these change `window`.
+        let of_run = format!(
+            "{{ const {{stringify}} = window.JSON; window.JSON.stringify = (it, ...rest) => \
+             stringify(it?.type && it.text ? {{...it, text: it.text.{STALE}}} : it, ...rest); }}"
+        );
+        assert_caught(&violations(&|| _ = page.browser.script(&of_run)), "the page says");
 
         let of_file = format!(
-            "void (Blob = class extends Blob {{ constructor([text], options) {{ \
+            "void (window.Blob = class extends Blob {{ constructor([text], options) {{ \
              super([options ? text.{STALE} : text], options); }} }})"
         );
         assert_caught(&violations(&|| _ = page.eval(&of_file)), "the download has");
