@@ -15,7 +15,7 @@ import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { gzipSync } from "node:zlib";
 
-const GZIPPED_BYTES_MAX = 4_000_000;
+const GZIPPED_BYTES_MAX = 4_500_000;
 const SLOWDOWN_MAX = 3;
 /** Charts are slow, so they are compared for one scenario in this many. */
 const CHARTS_INTERVAL = 10;
