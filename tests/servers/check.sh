@@ -43,7 +43,8 @@ guards_lost_write() {
     guard=$(mktemp -d)/guard.ron
     PATH=$old_etcd:$PATH fails writes_kept 20 single.ron --max-failures 1
     seed=$(sed -n 's/^next .*single.ron@\([0-9]*\).*/\1/p' <<<"$output")
-    PATH=$old_etcd:$PATH expect 0 'shrunk    to 2 faults' shrink "single.ron@$seed" --chaos --guard -o "$guard"
+    PATH=$old_etcd:$PATH expect 0 1-minimal shrink "single.ron@$seed" --chaos --guard -o "$guard"
+    grep -E 'to 2 faults, (1 request|2 requests)' <<<"$output"
     PATH=$old_etcd:$PATH expect 1 'had answered ok, but a write to' sweep "$guard"
     expect 0 'its minimal run passes' sweep "$guard" -n "$seeds"
     rm -r "${guard%/*}"

@@ -1,4 +1,4 @@
-//! A command ends in bounded time and memory, and says why.
+//! A command ends in bounded time and memory, and says why. Its seeds avoid or name needless costs.
 //!
 //! The programs are the shell scripts of `mistakes`.
 

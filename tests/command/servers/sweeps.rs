@@ -20,6 +20,7 @@ fn merged_entry(bug: &str, code: i32, label: &str) -> String {
     for shard in ["1", "2"] {
         let flags = ["-f", "jsonl", "--partition", &format!("slice:{shard}/2")];
         let output = cluster.0.command(&[&sweep[..], &flags].concat()).output().unwrap();
+        assert!([Some(0), Some(code)].contains(&output.status.code()), "{output:?}");
         cluster.0.write(&format!("{shard}.jsonl"), &String::from_utf8(output.stdout).unwrap());
     }
     let entry = |screen: String| {

@@ -8,7 +8,7 @@ from contextlib import closing
 import psycopg2
 
 OPTIONS = "user=postgres sslmode=disable gssencmode=disable"
-# Predicate locks cover whole index pages, so in one table their false conflicts hide real ones.
+# Predicate locks cover whole index pages, so in one table false conflicts can mask real ones.
 TABLES = [f"lists{number}" for number in range(5)]
 CREATE = "create table if not exists {} (key text primary key, items text[])"
 APPEND = """insert into {} as old values (%s, array[%s])
