@@ -33,14 +33,9 @@ pub(crate) fn render(name: &str, form: SettingsSchema, defaults: &Defaults) -> S
     page.text
 }
 
-/// Describes the parameters of a variant, such as a fault, one per line.
-pub(super) fn describe_parameters(choice: &VariantSchema) -> String {
-    describe_schema(choice.holds, "  ")
-}
-
 /// Returns the section of a page that has a variant's parameters, or nothing if it has none.
 pub(super) fn parameter_section(choice: &VariantSchema) -> String {
-    match describe_parameters(choice) {
+    match describe_schema(choice.holds, "  ") {
         parameters if parameters.is_empty() => parameters,
         parameters => format!("\nSettings:\n{parameters}"),
     }
