@@ -309,6 +309,15 @@ fn assert_no_orphan_processes(
 
 #[test]
 #[ignore = "slow"]
+fn a_timeout_shows_what_a_descendant_writes_after_its_parent_has_exited() {
+    let descendant = r#"sh -c 'trap "sleep 0.05; echo I was here >&2; exit" TERM; sleep 100'"#;
+    let folder = Folder::with_script("descendant", "", descendant);
+    let output = folder.expect_with_script(1, &["run", "s.ron", "--program-timeout", "1s"]);
+    assert_contains(&output, &["did not reply within 1s", "I was here"]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn no_child_outlives_splitbrain() {
     assert_eq!(assert_no_orphan_processes("finished", ANSWER, "60s", None), "");
     let hung = assert_no_orphan_processes("hung", "sleep 100", "2s", None);

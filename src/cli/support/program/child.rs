@@ -281,11 +281,16 @@ impl Process {
         status
     }
 
-    /// Asks a stuck child to end, which makes the Python SDK write a traceback.
+    /// Stops a stuck child with SIGTERM first, which makes the Python SDK write a traceback.
     fn terminate(&mut self) {
         if let Some(input) = &mut self.guard.stdin {
             _ = input.write_all(b"\n");
         }
+        // The stuck code may run in a descendant, which keeps the error output open until it exits.
+        wait_until(EXIT_GRACE, || {
+            self.stderr_reader.is_finished() && !matches!(self.child.try_wait(), Ok(None))
+        });
+        self.stop(Duration::ZERO);
     }
 
     /// Formats the last error output of a stopped child as further lines of a message.
@@ -430,8 +435,6 @@ impl ChildConnection {
             Interruption::TimedOut => {
                 _ = self.host_failure.set(phase);
                 process.terminate();
-                wait_until(EXIT_GRACE, || !matches!(process.child.try_wait(), Ok(None)));
-                process.stop(Duration::ZERO);
                 ExchangeError::Misbehaved(format!(
                     "did not reply within {timeout}\nlook for an endless loop, a blocking call or \
                      output that is not flushed; `--program-timeout` raises the limit{}",
