@@ -38,6 +38,36 @@ pub(super) fn clip(text: &str, width: usize) -> String {
     clipped
 }
 
+/// Keeps the fields of a value that start within `width` columns, and closes its brackets:
+/// `Ship(term 1, [a, b, …])`. A wider field is truncated.
+pub(super) fn leading_fields(value: &str, width: usize) -> String {
+    let mut kept = String::new();
+    for field in value.split(", ") {
+        if !kept.is_empty() {
+            kept += ", ";
+        }
+        if width < display_width(&kept) {
+            return format!("{kept}…{}", closing_brackets(&kept));
+        }
+        kept += &clip(field, width);
+    }
+    kept
+}
+
+/// Returns the brackets that close those which `text` leaves open.
+fn closing_brackets(text: &str) -> String {
+    let mut closing = Vec::new();
+    for symbol in text.chars() {
+        match symbol {
+            '(' => closing.push(')'),
+            '[' => closing.push(']'),
+            '{' => closing.push('}'),
+            _ => _ = closing.pop_if(|innermost| *innermost == symbol),
+        }
+    }
+    closing.into_iter().rev().collect()
+}
+
 /// Pads or truncates `text` to exactly `width` columns.
 pub(crate) fn pad(text: &str, width: usize) -> String {
     let clipped = clip(text, width);
@@ -105,6 +135,14 @@ mod tests {
     fn clipping_counts_an_emoji_sequence_with_its_whole_width() {
         assert_eq!(clip("0\u{fe0f}ab", 2), "0…");
         assert_eq!(clip("0\u{fe0f}ab", 3), "0\u{fe0f}…");
+    }
+
+    #[test]
+    fn a_long_value_ends_after_a_whole_field_and_closes_its_brackets() {
+        let value = "Ship(term 1, [(key 1, value 2), (key 3, value 4)], committed 7)";
+        assert_eq!(leading_fields(value, 16), "Ship(term 1, [(key 1, …)])");
+        assert_eq!(leading_fields(value, 24), "Ship(term 1, [(key 1, value 2), …])");
+        assert_eq!(leading_fields(value, 56), value);
     }
 
     proptest! {

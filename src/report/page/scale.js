@@ -33,7 +33,7 @@ function notesOf(i, wrap) {
   const isSaid = said.length > 0 && ["Invoke", "End"].includes(codeOf(i));
   const isSilent = SILENT.has(codeOf(i)) || codeOf(i) === "Step" && !isOmittedStep(i);
   const hasText = isAnnotated() && !isSaid && (E.cited[i] || !isSilent);
-  const lines = (text, font, isFault) => wrap(clip(text, NOTE_LETTERS_MAX), font).map((line) => ({ text: line, font, isFault }));
+  const lines = (text, font, isFault) => wrap(abridged(text, NOTE_LETTERS_MAX), font).map((line) => ({ text: line, font, isFault }));
   return [...said.flatMap((text) => lines(text, BOLD, true)), ...lines(hasText ? `${wayOf(i)} ${textOf(i)}` : "", MONO, codeOf(i) === "Crash" || isOmittedStep(i))];
 }
 

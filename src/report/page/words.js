@@ -32,6 +32,18 @@ function clip(text, letters) {
   return text.length <= letters ? text : letters < 2 ? "" : text.slice(0, letters - 1) + "…";
 }
 
+/**
+ * Omits fields in the middle of a long text. Its end stays, because it says what became of a message.
+ * @param {string} text
+ * @param {number} letters
+ */
+function abridged(text, letters) {
+  if (text.length <= letters) return text;
+  const head = text.slice(0, letters / 2).replace(/, [^,]*$/, ",");
+  const tail = text.slice(-letters / 2).replace(/^[^,]*, /, ", ");
+  return `${head} …${tail}`;
+}
+
 // Splits a text into lines that fit a width, at spaces if it can. `widthOf` measures a line.
 function wrapped(text, room, widthOf) {
   const lines = [];

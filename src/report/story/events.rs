@@ -25,13 +25,13 @@ use crate::{
         },
         event_format::OperationFormatter,
         prelude::*,
-        text::{plural, wrap_clipped},
+        text::{leading_fields, plural},
     },
 };
 use std::collections::BTreeSet;
 
-/// The number of characters of a message, a record or a timer.
-const PAYLOAD_CHARS_MAX: usize = 72;
+/// The columns within which a field of a message, a record or a timer must start to be shown.
+const PAYLOAD_COLUMNS: usize = 64;
 
 pub(super) struct Wording<'a> {
     pub(super) run: &'a Run,
@@ -179,10 +179,7 @@ pub(super) fn payload_text(run: &Run, entry: &TraceEntry) -> String {
     }
     match run.catalog.messages.names().get(usize::from(entry.label)) {
         Some(name) if run.catalog.is_system() || entry.text.is_empty() => name.clone(),
-        _ => match &wrap_clipped(&entry.text, PAYLOAD_CHARS_MAX)[..] {
-            [first, _, ..] => format!("{first} …"),
-            whole => whole.concat(),
-        },
+        _ => leading_fields(&entry.text, PAYLOAD_COLUMNS),
     }
 }
 
