@@ -610,14 +610,3 @@ fn a_checkpoint_recovers_the_same_state_as_a_long_log() {
     assert_eq!(of(&whole), of(&short));
     assert_eq!(whole.state("bank").database.version(), Version(5_000));
 }
-
-#[test]
-#[ignore = "a measurement, for a release build"]
-#[expect(clippy::disallowed_types, reason = "it measures wall-clock time")]
-fn measure_the_replay_time_of_a_long_log() {
-    let log = long_log(100_000);
-    let begin = std::time::Instant::now();
-    let bench = replay(&log);
-    let took = begin.elapsed();
-    println!("{} commits of 3 rows in {took:?}", bench.state("bank").database.version());
-}

@@ -1,13 +1,7 @@
 //! Adversarial latency models (`Weather`) produce rare event orders and change nothing else.
 //!
-//! ```text
-//!   swarm.ron, one step ablated × 16 ranges of seeds ──▶ seeds to the first find, median
-//!                                                        Measured │ Mixed │ each model alone
-//! ```
-//!
-//! The ignored test prints the table of detection. The others test the models' guarantees: they
-//! reorder messages, they end with the healing, they leave all other draws unchanged, and two-phase
-//! commit survives each of them.
+//! They reorder messages, end with the healing, and leave all other draws unchanged. Two-phase commit
+//! survives each of them.
 
 use crate::amount::{amount, seed_range};
 use splitbrain::{
@@ -204,62 +198,5 @@ fn mixed_latency_models_find_bugs_that_measured_latencies_miss() {
         assert_eq!(fails("Measured"), 0, "{step}");
         let mixed = fails("Mixed");
         assert!(mixed >= 20, "omitting {step} causes a violation in only {mixed} of 100 seeds");
-    }
-}
-
-/// Disables a protocol step, and counts the seeds needed to find a violation of `property`. Returns
-/// the sorted counts of 16 independent searches.
-fn seeds_to_first_violation(step: &str, property: &str, overrides: &[(&str, &str)]) -> Vec<u64> {
-    let ablate = format!("[\"{step}\"]");
-    let plan = plan(SWARM, &[&[("ablate", ablate.as_str())], overrides].concat());
-    let mut runner = plan.runner();
-    let mut counts: Vec<u64> = (0..16)
-        .map(|start| {
-            let fails = |count: &u64| {
-                let results = runner.judge(Seed(1 + start * 100_000 + count)).1;
-                let mut violated = results.iter().filter(|j| j.property == property);
-                violated.any(|result| matches!(result.verdict, Verdict::Violated(_)))
-            };
-            (0..SEEDS_MAX).find(fails).map_or(SEEDS_MAX, |count| count + 1)
-        })
-        .collect();
-    counts.sort_unstable();
-    counts
-}
-
-const SEEDS_MAX: u64 = 1_000;
-
-#[test]
-#[ignore = "a table to look at: the median number of seeds to the first find, by weather"]
-fn print_the_median_seeds_to_detection_for_each_latency_model() {
-    let registry = Registry::built_in();
-    let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
-    let steps = protocol.expect("the protocol is built in").steps();
-    let narrow = r#"Uniform("1ms", "3ms")"#;
-    let swarms: [(&str, &[(&str, &str)]); 3] = [
-        ("the swarm as it is", &[]),
-        ("with latencies of 1 to 3 ms", &[("network.latency", narrow)]),
-        ("with nothing but those latencies", &FAULT_FREE),
-    ];
-    for (name, sets) in swarms {
-        println!(
-            "{name}\n{:16} {}",
-            "",
-            LATENCY_MODELS.map(|weather| format!("{weather:>10}")).concat()
-        );
-        for step in steps {
-            let median = |weather| {
-                let sets = [&[("weather", weather)], sets].concat();
-                match seeds_to_first_violation(step.name, step.guards, &sets)[8] {
-                    SEEDS_MAX => "never".to_owned(),
-                    seeds => seeds.to_string(),
-                }
-            };
-            println!(
-                "{:16} {}",
-                step.name,
-                LATENCY_MODELS.map(|w| format!("{:>10}", median(w))).concat()
-            );
-        }
     }
 }
