@@ -39,6 +39,8 @@ enum Step {
     Reserve(String),
     /// Starts the write-back of a block, or of all, as the kernel may at any time.
     WriteBack(String, Option<u64>),
+    /// Starts the write-back of another program's large file, which delays later ones.
+    Congest,
     /// Waits until the device is idle.
     Wait,
     /// Commits the journal, as its timer or another program may.
@@ -192,6 +194,11 @@ fn take_step(mount: &Mount, step: &Step, letter: u8) -> io::Result<()> {
             let offset = block.unwrap_or(0) * BLOCK_BYTES;
             fadvise(open(&folder.join(name))?, offset, length, Advice::DontNeed)?;
         }
+        Step::Congest => {
+            let path = mount.0.join("unrelated");
+            fs::write(&path, vec![1; 4 << 20])?;
+            fadvise(open(&path)?, 0, None, Advice::DontNeed)?;
+        }
         Step::Wait => _ = mount.wait_until_idle()?,
         Step::Commit => File::open(&mount.0)?.sync_all()?,
     }
@@ -216,7 +223,7 @@ fn call_of(step: &Step) -> Option<Call> {
     match step {
         Step::Call(call) => Some(call.clone()),
         Step::Allocate(name, length) => Some(Call::SetLen(name.clone(), *length)),
-        Step::Reserve(_) | Step::WriteBack(..) | Step::Wait | Step::Commit => None,
+        Step::Reserve(_) | Step::WriteBack(..) | Step::Congest | Step::Wait | Step::Commit => None,
     }
 }
 
@@ -303,7 +310,7 @@ fn measured_losses() -> Vec<(&'static str, Vec<Step>, &'static [u8])> {
         ("D4", vec![write("a", 3, 1), Step::Commit], b"DDD\0"),
         (
             "a rename with zeros",
-            vec![create.clone(), write("c", 0, 2), replace.clone(), Step::Commit],
+            vec![create.clone(), write("c", 0, 2), Step::Congest, replace.clone(), Step::Commit],
             b"\0\0",
         ),
         (
