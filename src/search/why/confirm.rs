@@ -124,6 +124,9 @@ impl FixValidation {
     fn accept_safeguard(&mut self) {
         if self.status == FixStatus::Unconfirmed {
             "the protocol needs this step for the property".clone_into(&mut self.reason);
+            if self.is_unexercised {
+                self.reason += ", which these seeds no longer exercise";
+            }
         }
         (self.status, self.needs_budget) = (FixStatus::Fixes, false);
     }

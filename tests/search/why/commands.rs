@@ -96,8 +96,11 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
             let failing = &counts["properties"][property]["violated"];
             return reason == format!("only {failing} of {seeds} seeds still fail");
         }
+        let is_exercised = counts["properties"][property]["exercised"] != 0;
+        // Only a restored step is a fix without the evidence of the seeds, and then it says so.
+        let lacks_evidence = reason.ends_with("which these seeds no longer exercise");
         let is_fix = verdict.starts_with(&format!("fixed in all {seeds} seeds"))
-            && counts["properties"][property]["exercised"] != 0;
+            && is_exercised != lacks_evidence;
         return counts["properties"][property]["violated"] == 0
             && (is_fix
                 || matches!(verdict, "a limit" | "a mitigation" | "unconfirmed" | "rejected"));
