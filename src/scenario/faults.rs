@@ -330,13 +330,14 @@ impl FaultSpec {
             FaultTarget::OneOf(nodes) => TargetNode::Node(name(nodes[0])),
         };
         let nodes = |nodes: &[NodeId]| Group::Nodes(nodes.iter().map(|&node| name(node)).collect());
+        let records = |data: SurvivingData| data.records.filter(|_| catalog.has_record_log());
         match action {
             FaultAction::Crash { node, down, cut, disk, keeps } => Self::Crash {
                 node: target(node),
                 down: duration_spec(down),
                 cut: *cut,
                 disk: *disk,
-                keeps: surviving.unwrap_or(*keeps).records,
+                keeps: records(surviving.unwrap_or(*keeps)),
                 sectors: surviving_sectors(surviving.unwrap_or(*keeps)),
                 names: surviving.unwrap_or(*keeps).names,
             },
@@ -355,7 +356,7 @@ impl FaultSpec {
             }
             FaultAction::FailForce { node, down, keeps } => {
                 let surviving = surviving.unwrap_or(*keeps);
-                let keeps = surviving.records;
+                let keeps = records(surviving);
                 let names = surviving.names;
                 let sectors = surviving_sectors(surviving);
                 Self::FailForce {

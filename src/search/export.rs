@@ -472,10 +472,8 @@ impl<'a> Exporter<'a> {
     }
 
     fn crash(&mut self, node: NodeId, cut: CrashPoint, action: &PathAction) {
-        let name = match self.run_draft(Duration::ZERO) {
-            Ok((_, run)) => run.catalog.node(node).to_owned(),
-            Err(_) => return,
-        };
+        let Ok((_, run)) = self.run_draft(Duration::ZERO) else { return };
+        let name = run.catalog.node(node).to_owned();
         self.crashed.push((node, self.draft.faults.len(), self.now));
         let id = format!("crash_{}", self.crashed.len());
         let kept = KeptLine::of_image(&id, &action.kept_writes);
@@ -488,7 +486,7 @@ impl<'a> Exporter<'a> {
                 down: DurationSpec::Forever,
                 cut,
                 disk: action.crash_mode,
-                keeps: Some(action.kept),
+                keeps: run.catalog.has_record_log().then_some(action.kept),
                 sectors: mask.map(sector_indices),
                 names: action.files.map(|files| files.names),
             },

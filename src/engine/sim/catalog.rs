@@ -140,6 +140,11 @@ impl Catalog {
         }
     }
 
+    /// Returns whether the protocol logs typed records. Others store data in raw files, or not at all.
+    pub(crate) fn has_record_log(&self) -> bool {
+        self.records != Labels::of::<()>()
+    }
+
     pub(super) fn of<P: Protocol>(config: &P::Config) -> Self {
         // A generic protocol of this crate hosts a user's type.
         let type_name = std::any::type_name::<P>();

@@ -12,10 +12,7 @@
 //! values are errors and are reported where they are parsed.
 
 use crate::{
-    base::{
-        labels::Labels,
-        text::{plural::join_with_and, spellings::PARTITION},
-    },
+    base::text::{plural::join_with_and, spellings::PARTITION},
     engine::{
         faults::{CrashMode, CrashPoint},
         sim::runner::ConfiguredProtocol,
@@ -51,7 +48,7 @@ pub(in crate::scenario) fn ineffective_settings(
         collector.warn(&format!("protocol.{}", ineffective.path), ineffective.reason);
     }
     collector.check_clients(&scenario.clients, scenario.patience);
-    let has_record_log = catalog.records != Labels::of::<()>();
+    let has_record_log = catalog.has_record_log();
     let name = root.field(text, "protocol").and_then(|node| node.name(text));
     let built_in = name.filter(|name| registry.is_built_in(name));
     for (index, fault) in scenario.faults.iter().enumerate() {
