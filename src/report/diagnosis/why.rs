@@ -272,8 +272,7 @@ impl Report<'_> {
         shown.order_by_key(|(it, _)| it.change.kind != CounterfactualKind::Restored);
         shown.truncate(NEAR_MISSES_MAX);
         self.add_partial_fix(&mut shown);
-        let entries: String = shown.iter().map(|(one, it)| self.fix_entry(one, it)).collect();
-        self.fixes_heading(&shown) + &entries
+        self.fixes_heading(&shown) + &self.fix_entries(&shown)
     }
 
     /// Lists the other variants of the best repair's setting that did as well. A built-in protocol
@@ -324,8 +323,7 @@ impl Report<'_> {
 
     fn all_fixes(&self) -> String {
         let shown = self.listed_candidates();
-        let entries: String = shown.iter().map(|(one, it)| self.fix_entry(one, it)).collect();
-        self.fixes_heading(&shown) + &entries + &self.best_diff()
+        self.fixes_heading(&shown) + &self.fix_entries(&shown) + &self.best_diff()
     }
 
     fn best_diff(&self) -> String {
@@ -334,6 +332,36 @@ impl Report<'_> {
     }
 
     fn fix_entry(&self, candidate: &Experiment, confirmation: &FixValidation) -> String {
+        self.fix_entries(&[(candidate, confirmation)])
+    }
+
+    /// Lists changes. Neighbours that keep the same exceptions share one note about them.
+    fn fix_entries(&self, shown: &[(&Experiment, &FixValidation)]) -> String {
+        let groups = shown.chunk_by(|(_, first), (_, second)| {
+            first.exceptions == second.exceptions && first.chaos_failure.is_none()
+        });
+        let mut text = String::new();
+        for group in groups {
+            for (candidate, confirmation) in group {
+                text += &self.conclusion_and_commands(candidate, confirmation);
+            }
+            let (last, confirmation) = group[group.len() - 1];
+            text += &exception_notes(&confirmation.exceptions, group.len());
+            if let Some(evidence) = &confirmation.chaos_failure {
+                text += &format!(
+                    "  with that change and the further faults of `--chaos`: still violated\n    {}\n",
+                    self.repeat(last, evidence).annotated()
+                );
+            }
+        }
+        text
+    }
+
+    fn conclusion_and_commands(
+        &self,
+        candidate: &Experiment,
+        confirmation: &FixValidation,
+    ) -> String {
         let command = self.repeat(candidate, &confirmation.evidence);
         let mut text = entry(candidate, &self.conclusion(candidate, confirmation), &command);
         if let Some(near) =
@@ -341,19 +369,7 @@ impl Report<'_> {
         {
             text += &format!("    near runs: {}\n", self.repeat(candidate, near).annotated());
         }
-        for kept in &confirmation.exceptions {
-            let line = describe_exception(kept);
-            text.extend(
-                wrap(&sanitize(&line), SUMMARY_WIDTH).iter().map(|line| format!("    {line}\n")),
-            );
-        }
-        match &confirmation.chaos_failure {
-            Some(evidence) => format!(
-                "{text}  with that change and the further faults of `--chaos`: still violated\n    {}\n",
-                self.repeat(candidate, evidence).annotated()
-            ),
-            None => text,
-        }
+        text
     }
 
     /// Names the settings that may hide a fix, if none was found.
@@ -606,6 +622,18 @@ fn choices(experiment: &Experiment) -> impl Iterator<Item = (&str, Option<&str>)
         let variant = value.split(|letter: char| !letter.is_alphabetic()).next();
         (path.as_str(), if is_sql { Some(value.as_str()) } else { variant })
     })
+}
+
+/// Formats the exceptions that each of the last `changes` entries keeps.
+fn exception_notes(exceptions: &[Exception], changes: usize) -> String {
+    let scope = if changes > 1 { format!("for these {changes} changes, ") } else { String::new() };
+    let mut text = String::new();
+    for kept in exceptions {
+        let note = format!("{scope}{}", describe_exception(kept));
+        let lines = wrap(&sanitize(&note), SUMMARY_WIDTH);
+        text.extend(lines.iter().map(|line| format!("    {line}\n")));
+    }
+    text
 }
 
 /// Describes an exception to the protocol's guarantees that a change keeps.

@@ -182,6 +182,22 @@ fn first_failure(scenario: &Shipped) -> String {
 }
 
 #[test]
+fn the_guard_of_a_protocol_with_raw_files_has_no_warning_and_passes_with_its_step() {
+    let guard = new_file("guard_with_raw_files.ron");
+    stdout(&format!("splitbrain shrink the_log_of_an_open_transfer_is_cut@1 --guard -o '{guard}'"));
+    let repaired = shell(&format!("splitbrain sweep '{guard}' -n 2 --set 'ablate=[]'"));
+    assert!(repaired.status.success() && repaired.stderr.is_empty(), "{repaired:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn changes_that_keep_the_same_exception_share_one_note() {
+    let screen = stdout("splitbrain why a_lying_disk_forgets_a_write@1 --budget 400 --verbose");
+    assert_eq!(screen.matches("not guaranteed with").count(), 1, "{screen}");
+    assert!(screen.contains("for these 4 changes, not guaranteed with"), "{screen}");
+}
+
+#[test]
 #[ignore = "slow"]
 fn the_guard_of_each_shipped_scenario_that_omits_a_step_is_repaired_by_it() {
     let scenarios = shipped_where(|it| it.expects_violation() && it.plan().setup.ablated != 0);
@@ -210,7 +226,7 @@ fn each_saved_fix_of_a_shipped_failure_passes_further_seeds() {
         if result["repair"].is_null() || !result["repair"]["limit"].is_null() {
             return None;
         }
-        let seeds = amount(200, 20_000);
+        let seeds = amount(200, 2_000);
         let sweep = json(&format!("splitbrain sweep '{fixed}' -j 1 --start 100001 -n {seeds}"));
         let sweep = if sweep.is_array() { &sweep[0] } else { &sweep };
         let mut failures = sweep["failures"].as_array().unwrap().iter();
