@@ -8,8 +8,9 @@
 #                                       with pytest ──▶ new service · fails · FOR UPDATE · passes
 #
 # HOME and CARGO_HOME are empty, so no local state is used; crates come from the registry. Only committed
-# files are installed. Only the wheel is optimized, since the others test which files are installed and embedded.
-# `.ci/run release` tests all three, and `tests/installed.sh git`, `package` or `wheel` tests one.
+# files are installed. The first two are not optimized, since they test which files are installed and embedded.
+# `.ci/run release` tests all three, and does not optimize the wheel either.
+# `tests/installed.sh git`, `package` or `wheel` tests one.
 # `wheel FILE` tests a wheel that is already built.
 set -euo pipefail
 built_wheel=${2:+$(realpath "$2")}

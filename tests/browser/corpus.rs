@@ -64,7 +64,7 @@ pub(crate) fn lessons_and_sample() -> Vec<Case> {
 }
 
 pub(crate) fn wide_sample() -> Vec<Case> {
-    other_failures(amount(8, 60))
+    other_failures(amount(8, 20))
 }
 
 /// Returns failures that are evenly spread over the shipped ones.

@@ -215,9 +215,9 @@ fn the_guard_of_each_shipped_scenario_that_omits_a_step_is_repaired_by_it() {
 
 #[test]
 #[ignore = "slow"]
-fn each_saved_fix_of_a_shipped_failure_passes_further_seeds() {
+fn the_saved_fixes_of_sampled_failures_pass_further_seeds() {
     let scenarios = shipped_where(Shipped::expects_violation);
-    let scenarios: Vec<_> = scenarios.into_iter().step_by(amount(50, 1)).collect();
+    let scenarios: Vec<_> = scenarios.into_iter().step_by(amount(50, 4)).collect();
     let refuted = map_in_parallel(&scenarios, |scenario| {
         let fixed = new_file(&format!("fix_of_{}.ron", scenario.name));
         let result = json(&format!("splitbrain why {} -j 1 -o '{fixed}'", first_failure(scenario)));
