@@ -39,7 +39,7 @@ fn explore(overrides: &[(&str, &str)], (operations, crashes, firings): Bounds) -
 fn manual_failover_loses_no_acknowledged_write_in_any_interleaving() {
     let report = explore(&[], (2, 0, 1)).report;
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
-    assert_eq!((report.distinct, report.depth()), (73_680, 34));
+    assert_eq!((report.distinct, report.depth()), (95_621, 34));
 }
 
 #[test]
