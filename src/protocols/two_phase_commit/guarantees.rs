@@ -43,7 +43,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                     "isolation",
                 ],
                 "A node that loses synced log records forgets its votes and decisions.",
-                &["two_phase_commit/disks_that_forget@140"],
+                &["two_phase_commit/disks_that_forget@1", "two_phase_commit/disks_that_forget@140"],
             ),
         ),
         (
