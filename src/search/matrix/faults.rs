@@ -235,7 +235,7 @@ impl<'a> FaultGenerator<'a> {
         // The trigger of a crash at the node's own event already says where it cuts.
         let is_own = matches!(node, TargetNode::Actor);
         let crash_point = if is_own { CrashPoint::default() } else { CrashPoint::Boundary };
-        let keeps = Some(keeps);
+        let keeps = self.run().catalog.has_record_log().then_some(keeps);
         let sectors = None;
         let names = None;
         FaultSpec::Crash {

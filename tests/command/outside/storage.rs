@@ -87,13 +87,18 @@ fn the_atomic_unit_decides_whether_a_record_tears() {
     assert!(error.contains("power of two"), "{error}");
 }
 
+fn assert_tears_the_record_without_a_warning(saved: &str) {
+    let output = screen(&format!("run {saved}"), 1);
+    assert!(output.contains("the record is torn") && !output.contains("warning"), "{output}");
+}
+
 #[test]
 fn matrix_tears_a_write_and_saves_each_cell() {
     let matrix = STORAGE.run("matrix record.ron", 1);
     let listed = matrix.lines().find_map(|line| line.strip_prefix("violated")).expect(&matrix);
     let cell = listed.split_whitespace().next().unwrap();
     STORAGE.call(&["matrix", "record.ron", "--cell", cell, "-o", "cell.ron"]);
-    assert!(screen("run cell.ron", 1).contains("the record is torn"));
+    assert_tears_the_record_without_a_warning("cell.ron");
 }
 
 #[test]
@@ -104,7 +109,7 @@ fn explore_shows_the_path_to_a_torn_record_of_any_size() {
             screen(&format!("explore record.ron {bounds} --set protocol.sectors={sectors}"), 1);
         assert!(path.contains("its disk kept record["), "{path}");
         assert!(path.contains("db restarts and replays its log, and panics"), "{path}");
-        assert!(screen("run explored.ron", 1).contains("the record is torn"));
+        assert_tears_the_record_without_a_warning("explored.ron");
         fs::remove_file(STORAGE.home.join("explored.ron")).unwrap();
     }
 }
