@@ -299,5 +299,7 @@ corrections! {
 
         /// An audit of `TwoPhaseCommit` locks and reads every account, and returns the sum.
         AuditsRead,
+        /// A sloppy read repairs a fallback with a hint, which the fallback hands off and drops.
+        RepairedFallbackHandsOff,
     }
 }

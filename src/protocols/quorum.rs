@@ -39,7 +39,10 @@
 //! lost disk, `moves` of keys, and the `purge` of tombstones.
 
 use crate::{
-    base::{debug_text::debug_text, ids::ClientId, settings::Described as _, table::DenseMap},
+    base::{
+        debug_text::debug_text, ids::ClientId, model_version::Correction, settings::Described as _,
+        table::DenseMap,
+    },
     engine::{
         api::{
             card::{Card, CardContext},
@@ -59,8 +62,8 @@ use purge::{Purging, Round, schedule_purge};
 use refill::{RefillId, Refilling};
 use repair::{schedule_anti_entropy, schedule_handoff};
 use serde::{Deserialize, Serialize};
-use settings::{Handoff, Interval, Order, QuorumKind, ReadRepair, ReplicaSelection};
-use std::ops::Not;
+use settings::{Handoff, Interval, Order, Purge, QuorumKind, ReadRepair, ReplicaSelection};
+use std::{collections::BTreeSet, ops::Not};
 use versions::{SiblingPolicy, Tag, Version, VersionVector, Versions};
 
 pub use settings::Config;
@@ -285,6 +288,13 @@ pub struct Quorum {
     /// The number of purges, which is part of the writer id.
     #[serde(skip_serializing_if = "is_default")]
     epoch: u16,
+    /// With purges, the keys that have had a tombstone here. One leaves when it is purged, or when
+    /// all homes have its later versions.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    deleted_keys: BTreeSet<u32>,
+    /// The setting `purge: AfterRepair`, which `apply` cannot read.
+    #[serde(skip_serializing_if = "Not::not")]
+    has_purges: bool,
     // Lost in a crash:
     #[serde(skip_serializing_if = "Option::is_none")]
     refill: Option<Refilling>,
@@ -304,6 +314,9 @@ struct QueryPhase {
     contacted: NodeSet,
     responses: List<(NodeId, Versions)>,
     has_replied: bool,
+    /// The contacted fallbacks, as `(fallback, home replica)` pairs.
+    #[serde(skip_serializing_if = "is_default")]
+    fallbacks: List<(NodeId, NodeId)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     expiry: Option<Duration>,
 }
@@ -398,7 +411,7 @@ impl Protocol for Quorum {
             Timer::Compare => self.start_anti_entropy(ctx),
             Timer::Fetch => self.fetch(ctx),
             Timer::Move(index) => self.drive_move(index, ctx),
-            Timer::Probe => self.probe_tombstones(ctx),
+            Timer::Probe => self.probe_deleted_keys(ctx),
         }
     }
 
@@ -406,13 +419,19 @@ impl Protocol for Quorum {
     fn apply(&mut self, record: Logged<Record>) {
         match record.into_inner() {
             Record::Kept(key, versions) if versions.is_empty() => _ = self.data.remove(&key),
-            Record::Kept(key, versions) => _ = self.data.insert(key, versions),
+            Record::Kept(key, versions) => {
+                if self.has_purges && versions.is_tombstone() {
+                    self.deleted_keys.insert(key);
+                }
+                self.data.insert(key, versions);
+            }
             Record::Hinted(home, key, versions) => _ = self.hints.insert((home, key), versions),
             Record::HandedOver(home, key) => _ = self.hints.remove(&(home, key)),
             Record::Refilled => self.is_refilled = true,
             Record::Adopted(ring) | Record::Moved(ring, ..) => self.ring = ring,
             Record::Purged(key) => {
                 self.data.remove(&key);
+                self.deleted_keys.remove(&key);
                 self.epoch = self.epoch % u16::MAX + 1;
             }
         }
@@ -431,8 +450,8 @@ impl Protocol for Quorum {
         }
     }
 
-    fn new(_: &Config, _: NodeId) -> Self {
-        Self::default()
+    fn new(config: &Config, _: NodeId) -> Self {
+        Self { has_purges: config.purge == Purge::AfterRepair, ..Self::default() }
     }
 
     fn declarations(config: &Config) -> Declarations {
@@ -611,9 +630,10 @@ impl Quorum {
         let contacted = choose_replicas(key, homes, ctx.config().r(), ctx);
         let expiry = counting::expiry(ctx);
         let responses = List::new();
+        let fallbacks = List::new();
         self.queries.insert(
             op,
-            QueryPhase { key, write, contacted, responses, has_replied: false, expiry },
+            QueryPhase { key, write, contacted, responses, has_replied: false, fallbacks, expiry },
         );
         set_timers(op, ctx);
         ctx.broadcast(contacted, &Message::Query(op, key));
@@ -722,13 +742,21 @@ impl Quorum {
     }
 }
 
-/// Repairs stale replicas without waiting for acknowledgements.
+/// Repairs stale replicas without waiting for acknowledgements. A fallback gets a hint.
 fn repair_stale(op: OpId, query: &QueryPhase, newest: &Versions, ctx: &mut Ctx<'_>) {
     let stale = query.responders().minus(query.up_to_date(newest));
     let needs_repair = ctx.config().read_repair() != ReadRepair::Off && !stale.is_empty();
     if needs_repair && ctx.step(Step::ReadRepair) {
-        let request = StoreRequest { op, key: query.key, versions: newest.clone(), home: None };
-        ctx.broadcast(stale, &Message::Store(request));
+        let store = |home: Option<NodeId>| {
+            Message::Store(StoreRequest { op, key: query.key, versions: newest.clone(), home })
+        };
+        let fallbacks = query.fallbacks.iter().map(|&(fallback, _)| fallback).collect();
+        ctx.broadcast(stale.minus(fallbacks), &store(None));
+        for &(fallback, home) in &query.fallbacks {
+            if stale.contains(fallback) {
+                ctx.send(fallback, store(Some(home)));
+            }
+        }
     }
 }
 
@@ -931,6 +959,10 @@ impl Quorum {
             let fallbacks =
                 self.ring.fallbacks(config, query.key).take(unresponsive.len() as usize);
             let fallbacks: NodeSet = fallbacks.collect();
+            if ctx.has(Correction::RepairedFallbackHandsOff) {
+                let in_ring_order = self.ring.fallbacks(config, query.key);
+                query.fallbacks = in_ring_order.zip(unresponsive.iter()).collect();
+            }
             query.contacted = query.contacted.union(fallbacks);
             ctx.broadcast(fallbacks, &Message::Query(op, query.key));
         }

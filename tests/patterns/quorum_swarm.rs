@@ -41,6 +41,23 @@ fn a_deleted_row_stays_deleted_when_repair_comes_before_its_tombstone_expires() 
     assert_reach(exercised["stays_deleted"] == seeds / 5, format_args!("{exercised:?}"));
 }
 
+/// Few keys and heavy loss, so that replicas often miss both a delete and the next write.
+#[test]
+fn a_deleted_row_stays_deleted_with_purges_of_busy_keys() {
+    for quorum in ["Strict", "Sloppy"] {
+        let overrides = [
+            ("protocol.quorum", quorum),
+            ("protocol.read_repair", "Asynchronous"),
+            ("network.loss", r#""20%""#),
+            ("workload.keys", "3"),
+            ("run", r#"(for: "6s", quiet_tail: "4s")"#),
+        ];
+        let seeds = swarm_seeds() / 2;
+        let exercised = check_seeds(&QUORUM.scenario("swarm_purge", &overrides), seeds).exercised;
+        assert_reach(exercised["stays_deleted"] > seeds / 2, format_args!("{exercised:?}"));
+    }
+}
+
 #[test]
 fn a_coordinator_with_a_wiped_disk_reuses_no_version_number() {
     let lost = r#"[(id: "lost_disk", when: Times(count: (1, 2), within: ("100ms", "900ms")), do: Crash(node: Any, down: "20ms..300ms", disk: Wipe))]"#;

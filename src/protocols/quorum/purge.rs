@@ -10,6 +10,12 @@
 //! A node that cannot confirm a probe stays silent, and is asked again. The order matters: an old
 //! version travels from a home through a read repair into a hint. Any home may run these rounds.
 //!
+//! A sloppy read also queries fallbacks, so an old version can travel from a hint back to a home. With
+//! a sloppy quorum, the fallbacks therefore count as homes too: they store the tombstone and purge it.
+//!
+//! A write can replace a tombstone, or become its sibling, before every home has seen either. The
+//! first round then sends the new versions, so that no home keeps the deleted value. Nothing is purged.
+//!
 //! With version vectors, a purge also erases the counters of the key. A replica that started again
 //! at 1 would repeat tags that old tombstones and clients' contexts cover, so it becomes a new writer.
 //!
@@ -18,7 +24,7 @@
 
 use super::{
     Ctx, Message, Quorum, RETRY_INTERVAL, Record, Step, Timer, is_omitted,
-    settings::{Handoff, Purge},
+    settings::{Handoff, Purge, QuorumKind},
     versions::{SiblingPolicy, Tag, Versions},
 };
 use crate::{
@@ -30,7 +36,7 @@ use serde::{Deserialize, Serialize};
 /// The nodes that a probe asks, in the order of the rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Round {
-    /// The homes, which store the tombstone.
+    /// The homes, which store the tombstone, or the versions that have replaced it.
     Homes,
     /// The coordinators, which may resend an older version.
     Coordinators,
@@ -54,28 +60,35 @@ pub(super) fn schedule_purge(ctx: &mut Ctx<'_>) {
 }
 
 impl Quorum {
-    /// Repeats or advances the round of each tombstone.
-    pub(super) fn probe_tombstones(&mut self, ctx: &mut Ctx<'_>) {
+    /// Repeats or advances the round of each deleted key.
+    pub(super) fn probe_deleted_keys(&mut self, ctx: &mut Ctx<'_>) {
         schedule_purge(ctx);
         let data = &self.data;
         self.purges.retain(|key, it| data.get(key).is_some_and(|now| now.tags() == it.tags));
-        let tombstones = data.iter().filter(|(_, versions)| versions.is_tombstone());
-        let tombstones: Vec<_> = tombstones.map(|(key, it)| (*key, it.clone())).collect();
-        for (key, tombstone) in tombstones {
-            self.probe(key, tombstone, ctx);
+        for key in self.deleted_keys.clone() {
+            let versions = self.data.get(&key).expect("only a purge removes a deleted key");
+            self.probe(key, versions.clone(), ctx);
         }
     }
 
-    fn probe(&mut self, key: u32, tombstone: Versions, ctx: &mut Ctx<'_>) {
+    fn probe(&mut self, key: u32, versions: Versions, ctx: &mut Ctx<'_>) {
         let config = ctx.config();
-        let homes = config.home_replicas(key);
+        let mut homes = config.home_replicas(key);
+        if config.quorum == QuorumKind::Sloppy && versions.is_tombstone() {
+            homes = homes.union(self.ring.fallbacks(config, key).collect());
+        }
         let purging = self.purges.or_insert_with(key, || Purging {
-            tags: tombstone.tags(),
+            tags: versions.tags(),
             round: Round::Homes,
             awaited: homes.minus(NodeSet::of(ctx.me())),
         });
         if purging.awaited.is_empty() {
             (purging.round, purging.awaited) = match purging.round {
+                Round::Homes if !versions.is_tombstone() => {
+                    self.purges.remove(&key);
+                    self.deleted_keys.remove(&key);
+                    return;
+                }
                 Round::Homes => (Round::Coordinators, config.coordinating_nodes()),
                 Round::Coordinators
                     if config.handoff != Handoff::Off && ctx.step(Step::DrainHints) =>
@@ -84,11 +97,11 @@ impl Quorum {
                 }
                 Round::Coordinators | Round::Fallbacks => {
                     self.purges.remove(&key);
-                    return ctx.broadcast(homes, &Message::Purge(key, tombstone.tags()));
+                    return ctx.broadcast(homes, &Message::Purge(key, versions.tags()));
                 }
             };
         }
-        ctx.broadcast(purging.awaited, &Message::Probe(key, purging.round, tombstone));
+        ctx.broadcast(purging.awaited, &Message::Probe(key, purging.round, versions));
     }
 
     pub(super) fn on_probe(
