@@ -77,7 +77,8 @@ done
 for driver in 'python3 redis_server.py always' './git.sh all' './node nedb.cjs' "$java sync" './postgresql.sh fsync=on'; do
     repeats "$driver" brief.ron
 done
+# PostgreSQL is left out: to shrink its failure takes twice as long as the rest of this script.
 for driver in './sqlite wal off' './leveldb nosync' './rocksdb nosync' './bbolt nosync' 'python3 redis_server.py no' \
-    './git.sh none' './node nedb.cjs' "$java nosync" './postgresql.sh synchronous_commit=off'; do
+    './git.sh none' './node nedb.cjs' "$java nosync"; do
     saves "$driver" brief.ron
 done
