@@ -555,7 +555,9 @@ fn the_time_budget_is_divided_among_all_scenarios() {
     let json: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
     for nth in 0..3 {
         let seeds = json[nth]["counts"]["seeds"].as_u64().unwrap();
-        assert!((1..=256).contains(&seeds), "{}", output.stdout);
+        assert!(seeds <= 256, "{}", output.stdout);
         assert_eq!(json[nth]["ending"], "time_limit");
+        // The limit can end even the first seed.
+        assert!(seeds > 0 || json[nth]["verdict"] == "inconclusive", "{}", output.stdout);
     }
 }
