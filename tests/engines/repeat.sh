@@ -26,9 +26,10 @@ postgresql=(/usr/lib/postgresql/*/bin)
 export PATH=${postgresql[0]}:/usr/bin:/bin HOME=$work
 java='java -cp /usr/share/java/h2.jar:. MvStore'
 
-# Drops the note that RocksDB's log differs, on a machine that cannot hide `rdrand`, the source of its session id.
+# without_session_id DRIVER: drops the note that RocksDB's log differs, on a machine that cannot hide `rdrand`,
+# the source of its session id.
 without_session_id() {
-    if grep -qw cpuid_fault /proc/cpuinfo; then
+    if [[ $1 != ./rocksdb* ]] || grep -qw cpuid_fault /proc/cpuinfo; then
         cat
     else
         grep -v 'make the same calls, but differ in the bytes of a write of LOG\['
@@ -38,7 +39,7 @@ without_session_id() {
 # hashes DRIVER SCENARIO COUNT: prints the hash of each sweep, and any difference that it reports.
 hashes() {
     for _ in $(seq "$3"); do
-        ./confined ./splitbrain sweep "$2" -n 1 -f json --program "$1" 2>&1 | without_session_id |
+        ./confined ./splitbrain sweep "$2" -n 1 -f json --program "$1" 2>&1 | without_session_id "$1" |
             grep -oE '"hashes": ?"[0-9a-f]+"|"cut_off": ?[1-9]|error: .*|two runs of .*' || true
     done
 }
