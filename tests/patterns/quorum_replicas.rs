@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   a move ──▶ the new homes are compared, and the former home is not
+//!   a write that replaces a tombstone ──▶ reaches the home that missed both
 //!   a sloppy read ──▶ no deleted value stays at a fallback, or returns from it
 //!   a refill, a purge ──▶ marks in the space-time diagram
 //! ```
@@ -119,4 +120,15 @@ fn the_space_time_diagram_marks_refills_and_purges() {
     let purge = diagram("a_hint_outlives_a_purge");
     assert_eq!(purge.matches("purge of the tombstone of key 0").count(), 3);
     assert!(!purge.contains(r#"class="refill""#));
+}
+
+#[test]
+fn the_fallback_of_a_sloppy_quorum_purges_the_tombstone_like_the_three_homes() {
+    for (quorum, purges) in [("Strict", 3), ("Sloppy", 4)] {
+        let overrides = [("protocol.quorum", quorum), ("ablate", "[]")];
+        let plan = QUORUM.scenario("a_hint_outlives_a_purge", &overrides);
+        let run = plan.runner().run(Seed(1), Recording::Full);
+        let diagram = space_time(&run, SpaceTimeOptions::default());
+        assert_eq!(diagram.matches("purge of the tombstone of key 0").count(), purges, "{quorum}");
+    }
 }
